@@ -2,8 +2,6 @@ import { createHash } from 'node:crypto'
 import { lowercaseEmail } from './claims.ts'
 import type { Grant } from './grant.ts'
 
-/** Case-insensitive, as host names and access rules are. */
-const RESERVED_NAME = /^(?:public|private)-.*--/is
 /** An account has no `--` and no `-` at either end, so no prefix begins with another one. */
 const ACCOUNT_PATTERN = /^(?:public|private)-[a-z\d]+(?:-[a-z\d]+)*--\*$/
 
@@ -17,11 +15,6 @@ const HASH_SUFFIX = new RegExp(`-[a-z\\d]{${HASH_LENGTH}}$`)
 export type AccountGrant = Partial<
   Pick<Grant, 'subject' | 'listen' | 'isMapped' | 'accountPatterns' | 'agentPublicKey'>
 >
-
-/** Whether `sharing.enabled` reserves this endpoint id or host label for accounts. */
-export function isReservedName(name: string): boolean {
-  return RESERVED_NAME.test(name)
-}
 
 /**
  * Maps a user name to a DNS-safe account name. `ann` stays as it is, and `Ann.Lee@example.com`

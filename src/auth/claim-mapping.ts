@@ -1,4 +1,4 @@
-import { buildAccountPatterns, isReservedName, toAccountName } from './account.ts'
+import { buildAccountPatterns, toAccountName } from './account.ts'
 import { type CallerSettings, getVerifiedEmail } from './caller-settings.ts'
 import {
   type ClaimTemplate,
@@ -13,6 +13,7 @@ import { type Claims, getClaimValues, lowercaseEmail } from './claims.ts'
 import type { Grant } from './grant.ts'
 import { readHosts } from './host-grant.ts'
 import { parseCondition, type MappingConfig } from './issuer-settings.ts'
+import { isReservedName } from '../std/reserved-name.ts'
 
 /** The part of a grant that describes what the token may do. */
 export type Permissions = Pick<

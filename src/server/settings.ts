@@ -33,6 +33,7 @@ import { webhookItems } from './features/webhooks/settings.ts'
 import { upstreamSection } from './tunnels/settings.ts'
 import { validateAgentHost } from './tunnels/agent-host.ts'
 import { workerCountField } from '../workers/worker-count.ts'
+import { getSameSiteWarning, validateShareDomain } from './hosts/share-domain-checks.ts'
 
 const shutdownSection = section(
   {
@@ -96,6 +97,8 @@ export const serverConfig = section(
       yield* getDownloadWarnings(config.downloads)
       if (config.sharing.enabled && !isAuthEnabled(upstream.auth))
         yield { at: 'sharing', text: 'nobody has an account, because upstream.auth has no keys' }
+      const sameSiteWarning = getSameSiteWarning(config)
+      if (sameSiteWarning !== undefined) yield { at: 'sharing', text: sameSiteWarning }
       yield* findUnusableTenantRules(proxy.access, upstream.tenantNamespaces)
       for (const warning of ruleWarnings(config, upstream.tenants)) {
         yield { at: 'proxy', text: `access: ${warning}` }
@@ -114,6 +117,7 @@ export const serverConfig = section(
       yield* validateAgentHost(config)
       yield* validateClusterJoin(config)
       yield* validateLogins(config)
+      yield* validateShareDomain(config)
       yield* validateAcme(config)
       yield* validateDownloads(config)
       yield* validateTcpPorts(config.proxy, config.upstream.tenants)

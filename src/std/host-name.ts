@@ -34,3 +34,18 @@ const HOST_CHARACTERS_MAX = 253
 export function isHostOrWildcard(text: string): boolean {
   return text.length <= HOST_CHARACTERS_MAX && HOST_PATTERN.test(text)
 }
+
+/** Whether a normalized host name is `domain` or one of its subdomains, at any depth. */
+export function isWithinDomain(name: string, domain: string): boolean {
+  return name === domain || name.endsWith(`.${domain}`)
+}
+
+/**
+ * Approximates the registered domain (eTLD+1), by which CAs count certificates and browsers scope
+ * cookies: `example.com`, `example.co.uk`. Piko has no public suffix list, so the result may be too
+ * short, in which case unrelated domains appear to be one.
+ */
+export function getRegisteredDomain(name: string): string {
+  const labelCount = /\.(co|com|org|net|ac|edu|gov|ne|or)\.[a-z]{2}$/.test(name) ? 3 : 2
+  return name.split('.').slice(-labelCount).join('.')
+}

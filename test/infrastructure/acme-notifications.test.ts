@@ -203,6 +203,7 @@ test('after one account asks for 100 names, production and another account get c
     '--proxy.public-url=https://*.piko.test',
     '--acme.weekly-budget=4',
     '--sharing.enabled',
+    '--sharing.domain=shares.piko.test',
     `--upstream.auth.hmac-secret-key=${key}`,
   ])
   const url = `http://${formatHostPort(n2.addresses.upstream)}`
@@ -226,7 +227,7 @@ test('after one account asks for 100 names, production and another account get c
   )
   await listenAs('--user bob', ['public-bob--web'])
   await listenAs('--listen shop', ['shop'])
-  const issued = { 'public-bob--web.piko.test': 'valid', 'shop.piko.test': 'valid' }
+  const issued = { 'public-bob--web.shares.piko.test': 'valid', 'shop.piko.test': 'valid' }
   await eventually(async () => expect(await statesOf(n1)).toMatchObject(issued))
   expect(pebble.orderCount()).toBe(3)
 })

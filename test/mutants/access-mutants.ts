@@ -37,8 +37,8 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'exposure-tls-needs-token',
     file: 'src/server/access/exposure.ts',
-    search: 'connectionRule === fallback || ',
-    replace: '',
+    search: 'input.isTlsFallbackDenied !== true',
+    replace: "fallback.allow.includes('public')",
     why: 'A TLS passthrough endpoint is reported as protected by proxy.auth.',
     tests: ['test/system/access/exposure-property.test.ts'],
   },

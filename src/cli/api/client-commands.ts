@@ -4,6 +4,7 @@ import type {
   PortAddressDocument,
 } from '../../server/features/nodes/addresses.ts'
 import { shellQuote } from '../../std/shell-quote.ts'
+import { isReservedName } from '../../std/reserved-name.ts'
 
 /** Identifies the endpoint that a command refers to. */
 export interface CommandEndpoint {
@@ -66,12 +67,17 @@ export class ClientCommands {
    * header, as do tenant endpoints and ids that aren't valid DNS labels.
    */
   curlCommand({ id, tenantId = '' }: CommandEndpoint, options: CurlOptions = {}): string {
-    const { proxy } = this.addresses
+    const { proxy, share_domain: shareDomain } = this.addresses
     const { method = proxy.needs_token ? 'token' : 'public' } = options
     const certificate = options.needsCertificate ? ' --cert client.pem --key client.key' : ''
     const credentials = CURL_CREDENTIALS[method] + certificate
     if (options.url !== undefined) return `curl ${shellQuote(options.url)}${credentials}`
     const url = this.getPortUrl(proxy)
+    if (shareDomain !== undefined && tenantId === '' && isReservedName(id)) {
+      const { protocol, port } = new URL(url)
+      const shareUrl = `${protocol}//${id}.${shareDomain}${port && `:${port}`}`
+      return `curl ${shellQuote(shareUrl)}${credentials}`
+    }
     const isDnsLabel = /^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(id)
     if (url.includes('*.') && isDnsLabel && tenantId === '') {
       return `curl ${url.replace('*', id)}${credentials}`

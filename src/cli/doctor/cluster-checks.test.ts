@@ -112,3 +112,20 @@ test('runClusterChecks: clock skew that a node already reports is not reported t
 test('runClusterChecks: no check passes if no node responded', () => {
   expect(new Set(runClusterChecks([]).map(({ status }) => status))).toEqual(new Set(['skipped']))
 })
+
+test('runClusterChecks: reports shares that no domain isolates, and nodes that do not enforce it', () => {
+  const unset = { sharing: { enabled: true, has_shares: true, domain: '' } }
+  expect(findingsOf(node('n1', [], { sharing: { ...unset.sharing, has_shares: false } }))).toEqual(
+    [],
+  )
+  const sharing = { enabled: true, domain: 'shares.test' }
+  expect(findingsOf(node('n1', [], unset))).toEqual([expect.stringMatching(/^warning .*cookies/)])
+  expect(findingsOf(node('n1', [], { sharing }))).toEqual([])
+  expect(findingsOf(node('n1', [], { sharing: { ...sharing, warning: 'same site' } }))).toEqual([
+    'warning sharing: n1: same site',
+  ])
+  const ids = ['n1', 'n2', 'old']
+  expect(
+    findingsOf(node('n1', ids, unset), node('n2', ids, { sharing }), node('old', ids)),
+  ).toEqual(['error sharing: n1, old: does not enforce the share domain shares.test'])
+})

@@ -14,6 +14,18 @@ const NOT_REPORTED: Finding = {
   detail: 'runs an older version that does not support this check',
 }
 
+const NO_SHARE_DOMAIN: Finding = {
+  status: 'warning',
+  detail: 'a share can set and receive cookies for the domain of your other endpoints',
+  advice: 'set sharing.domain to a separately registered domain',
+}
+
+/** Not a warning, because `piko init` enables sharing even for operators who never use it. */
+const NO_SHARES_YET: Finding = {
+  status: 'ok',
+  detail: `no share is online; without sharing.domain, ${NO_SHARE_DOMAIN.detail}`,
+}
+
 /** Maximum number of endpoints named in a finding. The rest are only counted. */
 const NAMES_MAX = 10
 
@@ -76,6 +88,11 @@ const CHECKS: readonly {
     check: 'headers',
     ok: 'proxy.forwarded is strict, or no trusted proxy or token rule needs it',
     find: findIdentityWarnings,
+  },
+  {
+    check: 'sharing',
+    ok: 'no node reports shares without a separate domain',
+    find: (_, responses) => findUnisolatedShares(responses),
   },
   { check: 'networks', ok: 'all agent networks have access control', find: findOpenNetworks },
   {
@@ -234,6 +251,22 @@ function findIdentityWarnings(reports: readonly Report[]): readonly Finding[] {
       ? [NOT_REPORTED]
       : warnings.map((detail) => ({ status: 'warning', detail, advice })),
   )
+}
+
+/** The node that a client connects to enforces the share domain, so every node needs it. */
+function findUnisolatedShares(responses: readonly NodeResponse[]): readonly Finding[] {
+  const domain = responses.map(({ report }) => report?.sharing?.domain).find(Boolean)
+  const hasShares = responses.some(({ report }) => report?.sharing?.has_shares)
+  const risk = hasShares ? NO_SHARE_DOMAIN : NO_SHARES_YET
+  return mergeFindings(responses, ({ report }): Finding[] => {
+    const sharing = report?.sharing
+    if (domain === undefined) return sharing?.enabled ? [risk] : []
+    if (sharing?.domain !== domain) {
+      const advice = 'set the same sharing.domain on every node, upgrade older nodes, and restart'
+      return [{ status: 'error', detail: `does not enforce the share domain ${domain}`, advice }]
+    }
+    return sharing.warning === undefined ? [] : [{ status: 'warning', detail: sharing.warning }]
+  })
 }
 
 function findOpenNetworks(reports: readonly Report[]): readonly Finding[] {

@@ -38,6 +38,7 @@ export async function checkPublicHostnames(config: AdminConfig): Promise<Check[]
   const addresses = (await get('addresses')) as AddressesDocument | undefined
   const certificates = (await get('certificates')) as CertificatesDocument | undefined
   const urls = [addresses?.upstream.url, addresses?.proxy.url].filter((url) => url !== undefined)
+  if (addresses?.share_domain !== undefined) urls.push(`https://*.${addresses.share_domain}`)
   const resolve: ResolveHost = async (name) =>
     (await lookup(name, { all: true })).map(({ address }) => address)
   return [

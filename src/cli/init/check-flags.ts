@@ -1,8 +1,9 @@
 import { UsageError } from '../usage.ts'
 import { CONTAINER_PORTS } from './node-settings.ts'
 import { getNameServerAddress, type InitConfig, isBehindController } from './settings.ts'
+import { isWithinDomain } from '../../std/host-name.ts'
 
-const COMMON_FLAGS = ['domain', 'email', 'for', 'dir']
+const COMMON_FLAGS = ['domain', 'share-domain', 'email', 'for', 'dir']
 const ACME_FLAGS = ['wildcard', 'acme.directory', 'acme.root-cas']
 const ADDRESS_FLAGS = ['proxy.bind-addr', 'proxy.redirect-addr', 'acme.dns.bind-addr']
 
@@ -31,13 +32,17 @@ export function checkFlags(config: InitConfig, givenFlags: readonly string[]): v
     ingress,
     gateway,
     'tls-secret': tlsSecret,
+    'share-domain': config.shareDomain,
   })) {
     if (value === '') refuse([name], 'must not be empty')
   }
   if (ingress === '') refuse(['tls-secret'], 'requires --ingress')
   else refuse(['gateway'], 'cannot be combined with --ingress')
   if (config.privateProxy) {
-    refuse(['wildcard'], 'does not apply to --private-proxy: endpoints have no public host names')
+    refuse(
+      ['wildcard', 'share-domain'],
+      'does not apply to --private-proxy: endpoints have no public host names',
+    )
   }
   if (isBehindController(config)) {
     refuse(ACME_FLAGS, 'does not apply to --ingress or --gateway: Piko orders no certificates')
@@ -46,6 +51,8 @@ export function checkFlags(config: InitConfig, givenFlags: readonly string[]): v
     refuse(['trusted-proxies'], 'requires --ingress or --gateway')
     checkAcme(config)
   }
+  if (isWithinDomain(config.domain.toLowerCase(), config.shareDomain.toLowerCase()))
+    refuse(['share-domain'], 'must not contain --domain; use a separately registered domain')
   if (config.for === 'compose') checkPublishedPorts(config)
 }
 

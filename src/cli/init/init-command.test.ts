@@ -275,3 +275,36 @@ test('behind a Gateway, --email causes a warning instead of an error', async () 
   )
   expect(readFileSync(join(dir, 'values.yaml'), 'utf8')).not.toContain('acme:')
 })
+
+test.each([
+  ['vm', 'server.yaml'],
+  ['compose', 'config/server.yaml'],
+  ['kubernetes', 'values.yaml'],
+])('--share-domain is in the settings and DNS records for %s', async (target, file) => {
+  const dir = newDir()
+  const printed = await init(dir, { for: target, 'share-domain': 'Shares.test', wildcard: 'true' })
+  expect(printed).toMatch(/\*\.shares\.test\. +CNAME +piko\.example\.com\./)
+  expect(printed).toMatch(/_acme-challenge\.shares\.test\. +NS +piko\.example\.com\./)
+  expect(printed).not.toContain('cookies')
+  expect(readFileSync(join(dir, file), 'utf8')).toMatch(/ domain: "?shares\.test/)
+})
+
+test.each(['ingress', 'gateway'])('--%s routes the share domain', async (flag) => {
+  const dir = newDir()
+  await init(dir, {
+    for: 'kubernetes',
+    [flag]: 'edge',
+    'trusted-proxies': '10.0.0.0/8',
+    'share-domain': 'shares.test',
+  })
+  const { ingress, httpRoute } = parse(readFileSync(join(dir, 'values.yaml'), 'utf8'))
+  expect(ingress?.hosts ?? httpRoute.hostnames).toContain('*.shares.test')
+})
+
+test('piko init says when shares are not isolated', async () => {
+  const initWith = async (domain) => init(newDir(), { 'share-domain': domain })
+  expect(await initWith(undefined)).toContain('cookies for example.com; --share-domain')
+  expect(await initWith('shares.example.com')).toContain('isolates nothing')
+  await expect(initWith('example.com')).rejects.toThrow('must not contain --domain')
+  await expect(initWith('')).rejects.toThrow('must not be empty')
+})

@@ -5,8 +5,10 @@ import {
   getPublicHost,
   type InitConfig,
   isBehindController,
+  listEndpointDomains,
 } from './settings.ts'
 import type { FileSet } from './write-files.ts'
+import { getRegisteredDomain } from '../../std/host-name.ts'
 
 /** What `piko init` writes and prints for a target. */
 export interface Plan extends FileSet {
@@ -27,9 +29,11 @@ export function quotePath({ dir }: InitConfig, name: string): string {
 export function formatDnsRecords(config: InitConfig, address: string): string {
   const domain = config.domain.toLowerCase()
   const records: [name: string, data: string][] = [[`${domain}.`, `A      <${address}>`]]
-  if (!config.privateProxy) records.push([`*.${domain}.`, `CNAME  ${domain}.`])
-  if (getNameServerAddress(config))
-    records.push([`_acme-challenge.${domain}.`, `NS     ${domain}.`])
+  for (const name of listEndpointDomains(config)) {
+    records.push([`*.${name}.`, `CNAME  ${domain}.`])
+    if (getNameServerAddress(config))
+      records.push([`_acme-challenge.${name}.`, `NS     ${domain}.`])
+  }
   const width = Math.max(...records.map(([name]) => name.length))
   return records.map(([name, data]) => `   ${name.padEnd(width)}  ${data}`).join('\n')
 }
@@ -83,7 +87,19 @@ and only that account can listen on them. To give a person an account:
     ${token} --user ann --expires-in 2160h > ann.token
 
 They run "piko login https://${host} --token-file ann.token", then "piko http 3000".
+${describeShareDomain(config)}
 `
+}
+
+function describeShareDomain(config: InitConfig): string {
+  const shareDomain = config.shareDomain.toLowerCase()
+  const site = getRegisteredDomain(config.domain.toLowerCase())
+  const risk = `Shares can set and receive cookies for ${site}`
+  if (shareDomain === '') return `${risk}; --share-domain (sharing.domain) prevents that.`
+  return getRegisteredDomain(shareDomain) === site
+    ? `${risk}: ${shareDomain} isolates nothing.\n` +
+        'Set sharing.domain to a separately registered domain.'
+    : `Shares are served only at subdomains of ${shareDomain}.`
 }
 
 function describeEndpoint(config: InitConfig): string {

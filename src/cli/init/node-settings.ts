@@ -49,6 +49,10 @@ export function buildNodeSettings(config: InitConfig, placement: Placement): Map
         'endpoints\nnamed public-<account>--<name> are open to anyone.',
       {
         enabled: !config.privateProxy,
+        domain: comment(
+          'Shares are served only here, away from the cookies of other endpoints.',
+          emptyToUndefined(config.shareDomain.toLowerCase()),
+        ),
         http_only: comment('Public shares admit no raw TCP, TLS passthrough or networks.', true),
       },
     ),

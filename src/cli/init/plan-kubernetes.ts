@@ -4,7 +4,7 @@ import { splitImage } from './image-reference.ts'
 import { ADMIN_LOGIN, formatDnsRecords, type Plan, quotePath } from './next-steps.ts'
 import { buildNodeSettings, CONTAINER_PORTS } from './node-settings.ts'
 import { readRootCas } from './read-root-cas.ts'
-import { type InitConfig, isBehindController } from './settings.ts'
+import { type InitConfig, isBehindController, listEndpointDomains } from './settings.ts'
 
 const HEADER = 'Values for the piko Helm chart. This file has no secrets, so it is safe to commit.'
 const ROOT_CAS_DIR = '/etc/piko/acme'
@@ -88,8 +88,7 @@ function buildRoute(config: InitConfig): Mapping {
 }
 
 function listHosts(config: InitConfig): string[] {
-  const domain = config.domain.toLowerCase()
-  return config.privateProxy ? [domain] : [domain, `*.${domain}`]
+  return [config.domain.toLowerCase(), ...listEndpointDomains(config).map((name) => `*.${name}`)]
 }
 
 /** Without a port, the route would also attach to the Gateway's plain HTTP listeners. */

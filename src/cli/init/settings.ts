@@ -23,6 +23,13 @@ export const initFlags = section({
       'Domain that agents connect to, such as piko.example.com. ' +
       'Endpoints get subdomains of it.',
   }),
+  shareDomain: text({
+    ifEmpty: 'harmless',
+    check: (domain) => (domain === '' ? undefined : validateDomain(domain)),
+    help:
+      "Separate registered domain for developers' shares, such as example-shares.com. " +
+      'It keeps them away from the cookies of --domain.',
+  }),
   email: text({
     ifEmpty: 'harmless',
     check: (email) =>
@@ -138,4 +145,9 @@ export function getPublicHost({ domain, proxy }: InitConfig): string {
 /** Whether an Ingress or Gateway terminates TLS, so that Piko needs no certificates. */
 export function isBehindController({ ingress, gateway }: InitConfig): boolean {
   return ingress !== '' || gateway !== ''
+}
+
+/** Returns the domains whose subdomains lead to endpoints. */
+export function listEndpointDomains({ domain, shareDomain, privateProxy }: InitConfig): string[] {
+  return privateProxy ? [] : [domain, shareDomain].filter(Boolean).map((name) => name.toLowerCase())
 }

@@ -29,6 +29,7 @@ import type { RuleRateLimiter } from './rules/rule-rates.ts'
 import { buildServiceRequest } from './service-request.ts'
 import { authorizesClients, type PortLookup, checkPortAccess, type TcpPort } from './tcp-port.ts'
 import { SHARED_ORIGIN_DENIED, findPublicSameOriginEndpoint } from './public-neighbour.ts'
+import type { ShareDomain } from '../hosts/share-domain.ts'
 
 /** The result of access control: forward the request to its service, or send a local reply. */
 export type AccessDecision =
@@ -69,6 +70,7 @@ export interface AccessControlOptions {
   /** Whether the endpoint may be an HTTP service. See ClusterTable.mayServeHttp. */
   readonly mayServeHttp: (routeKey: RouteKey) => boolean
   readonly hosts: HostDirectory
+  readonly shareDomain: ShareDomain
   readonly internalHosts: readonly InternalHostHandler[]
   readonly methods: ReadonlyMap<string, AccessMethod>
   readonly rateLimiter: RuleRateLimiter
@@ -102,6 +104,10 @@ export class AccessControl {
     { when: 'once', run: (check) => this.resolveHost(check) },
     { when: 'once', run: (check) => this.verifyTokens(check) },
     { when: 'once', run: (check) => this.findEndpoint(check) },
+    {
+      when: 'once',
+      run: ({ request, routeKey }) => this.options.shareDomain.check(request, routeKey),
+    },
     // Authorize: apply the matching access rules. If no rule definitely matches, proxy.auth applies
     // too.
     { when: 'always', run: (check) => this.requireTenant(check) },

@@ -28,6 +28,8 @@ export interface ExposureInput {
   readonly fallback: AccessRule
   readonly requiresCertificate: boolean
   readonly isTlsPassthrough?: boolean
+  /** Whether TLS passthrough connections that match no rule are rejected. */
+  readonly isTlsFallbackDenied?: boolean
   readonly isBlocked?: boolean
   /** The endpoint's TCP ports, without those that no client can use (`diagnosePort`). */
   readonly ports?: readonly NumberedPort[]
@@ -71,8 +73,11 @@ export function findExposure(input: ExposureInput): EndpointExposure {
     : []
   if (isTlsPassthrough) {
     // Neither `proxy.auth` nor `client_cas` applies to a connection that is not decrypted.
-    if (connectionRule === fallback || connectionRule?.allow.includes('public'))
-      openings.push({ kind: 'tls', rule: connectionRule })
+    const isOpen =
+      connectionRule === fallback
+        ? input.isTlsFallbackDenied !== true
+        : connectionRule?.allow.includes('public')
+    if (connectionRule && isOpen) openings.push({ kind: 'tls', rule: connectionRule })
   } else if (!input.requiresCertificate) openings.push(...rules.flatMap(findProxyOpening))
   const methods = new Set(rules.flatMap(({ allow }) => (allow.includes('public') ? [] : allow)))
   const summary = {

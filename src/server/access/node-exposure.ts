@@ -10,8 +10,12 @@ import {
 } from './exposure.ts'
 import { buildFallbackRule } from './rules/rule-strictness.ts'
 import type { AccessRule } from './rules/settings.ts'
+import { isShare } from '../hosts/share-domain.ts'
 
 export interface ExposureState extends AccessState {
+  readonly config: AccessState['config'] & {
+    readonly proxy: { readonly tls: { readonly passthrough: string } }
+  }
   readonly policies: EndpointPolicies
   readonly proxy: { readonly tcpPorts: { list(): readonly NumberedPort[] } }
 }
@@ -52,8 +56,25 @@ export class NodeExposure {
     return {
       ...this.proxy,
       rules,
+      isTlsFallbackDenied: deniesShareTls(node, routeKey),
       isTlsPassthrough: node.table.tlsEndpoints.has(routeKey),
       ports: ports.filter(({ port }) => diagnosePort(node, port) === undefined),
     }
   }
+}
+
+/**
+ * Whether the endpoint is a private share that only `proxy.auth` protects. Unauthenticated TLS
+ * passthrough skips that check, so it would let any account publish under a private name.
+ */
+export function deniesShareTls(
+  { config, accessRules }: ExposureState,
+  routeKey: RouteKey,
+): boolean {
+  return (
+    config.proxy.tls.passthrough === 'unauthenticated' &&
+    accessRules.sharingRule !== undefined &&
+    isShare(routeKey) &&
+    accessRules.get(routeKey).length === 0
+  )
 }

@@ -45,6 +45,16 @@ export interface NodeReport {
   readonly rule_warnings?: readonly string[] | undefined
   /** Ways in which clients can forge identity headers. Not reported by 0.4.0 and earlier. */
   readonly identity_warnings?: readonly string[] | undefined
+  /** The effective `sharing` settings. Not reported by 0.5.0 and earlier. */
+  readonly sharing?: {
+    readonly enabled: boolean
+    /** Whether any share is connected to this node. */
+    readonly has_shares: boolean
+    /** Empty if the node enforces no share domain. */
+    readonly domain: string
+    /** Why the domain does not isolate shares. */
+    readonly warning?: string | undefined
+  }
   /** The node's current problems. Reported since 0.4.0. */
   readonly problems?: readonly ProblemReport[] | undefined
   /** The problems in ADVISORY_CODES, which `problems` omits. Not reported by 0.5.0 and earlier. */

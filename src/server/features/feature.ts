@@ -44,6 +44,7 @@ import type {
 } from '../tunnels/upstream-port.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import type { Database } from '../database/database.ts'
+import type { ShareDomain } from '../hosts/share-domain.ts'
 
 /** The per-process services available to features. Each worker of a node has its own set. */
 export interface NodeServices {
@@ -68,6 +69,7 @@ export interface NodeServices {
   readonly hosts: HostDirectory
   readonly accessRules: AccessRules
   readonly publicOrigins: PublicOrigins
+  readonly shareDomain: ShareDomain
   readonly internalHosts: InternalHostHandler[]
   readonly registry: EndpointRegistry
   readonly router: Router

@@ -4,11 +4,13 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 import type { TenantDirectory } from '../tenants/tenant-directory.ts'
 import type { HostDirectory } from './host-directory.ts'
 import type { Mount } from './host-paths.ts'
+import type { ShareDomain } from './share-domain.ts'
 
 export interface PublicOriginsOptions {
   /** `proxy.public_url`, or empty if it is unset. */
   readonly publicUrl: string
   readonly hosts: Pick<HostDirectory, 'findConfigured'>
+  readonly shareDomain?: ShareDomain
   readonly tenants: Pick<TenantDirectory, 'toRouteKey'>
   /** Returns the tenant that owns a host's domain, or an empty string. */
   readonly findTenantByHost: (host: string) => string
@@ -39,6 +41,9 @@ export class PublicOrigins {
   getOrigin(host: string, routeKey: RouteKey, mount?: Mount): string | undefined {
     const name = normalizeHost(host)
     if (name.includes('*') || !isHostOrWildcard(name)) return undefined
+    const { shareDomain } = this.options
+    if (shareDomain?.allows(name, routeKey) === false) return undefined
+    if (shareDomain?.serves(routeKey)) return this.formatOrigin(name)
     if (this.resolveRouteKey(name, mount)?.toLowerCase() !== routeKey.toLowerCase())
       return undefined
     return this.formatOrigin(name)
@@ -50,10 +55,10 @@ export class PublicOrigins {
     return `${protocol}//${name}${port === '' ? '' : `:${port}`}`
   }
 
-  /** Returns the origin that `proxy.public_url` assigns to the endpoint, if any. */
+  /** Returns the origin that `sharing.domain` or `proxy.public_url` gives the endpoint, if any. */
   getDefaultOrigin(routeKey: RouteKey): string | undefined {
     return this.getOrigin(
-      this.url.hostname.replace('*', () => routeKey),
+      this.options.shareDomain?.getHost(routeKey) ?? this.url.hostname.replace('*', () => routeKey),
       routeKey,
     )
   }

@@ -12,7 +12,7 @@ import {
 import type { ServerConfig } from '../settings.ts'
 import { displayName } from '../tenants/route-key.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
-import type { CoreServices } from './core-services.ts'
+import type { RoutingServices } from './routing.ts'
 import {
   type PortSettings,
   identityWarnings,
@@ -21,11 +21,13 @@ import {
   ruleWarnings,
   sharingWarnings,
 } from './port-exposure.ts'
+import { getSameSiteWarning } from '../hosts/share-domain-checks.ts'
+import { isShare } from '../hosts/share-domain.ts'
 
 /** Returns this node's version, clock and security settings. */
 export function buildNodeReport(
-  settings: PortSettings & Pick<ServerConfig, 'proxy' | 'stateDir' | 'stateUrl'>,
-  { authentication, tls, tenants }: Pick<CoreServices, 'authentication' | 'tls' | 'tenants'>,
+  settings: PortSettings & ServerConfig,
+  { authentication, tls, tenants, table, shareDomain }: RoutingServices,
 ): NodeReport {
   return {
     version: VERSION,
@@ -34,6 +36,12 @@ export function buildNodeReport(
     plain_token_ports: findPlaintextTokenPorts(settings),
     rule_warnings: [...ruleWarnings(settings, tenants.all()), ...sharingWarnings(settings)],
     identity_warnings: [...identityWarnings(settings)],
+    sharing: {
+      enabled: settings.sharing.enabled,
+      has_shares: [...table.localNode.endpoints.keys()].some(isShare),
+      domain: shareDomain.name,
+      warning: getSameSiteWarning(settings),
+    },
     hmac_keys: authentication.hmacKeyLengths(),
     certificates: tls.listFiles().map(({ port, file, validity }) => ({
       port,

@@ -60,6 +60,7 @@ export abstract class ProcessComponents extends RoutingServices implements NodeS
   })
   private readonly claimedHosts = new ClaimedHosts({
     advertise: (host, routeKey) => this.announcer.advertiseHost(host, routeKey),
+    shareDomain: this.shareDomain,
     findHostTarget: (host) => this.hosts.find(host),
     lingerMs: this.config.proxy.holdMs,
     logger: this.logger.child('upstream'),
@@ -208,6 +209,7 @@ export abstract class ProcessComponents extends RoutingServices implements NodeS
       metrics: this.metrics,
       publicUrls: new PublicUrls({
         publicUrl: config.proxy.publicUrl,
+        shareDomain: this.shareDomain,
         tenants,
       }),
       findHostsWithoutCertificate: (listener) => this.tls.findHostsWithoutCertificate(listener),
@@ -238,6 +240,7 @@ export abstract class ProcessComponents extends RoutingServices implements NodeS
       hasUpstreams: (routeKey) => table.getServingNodes(routeKey).length > 0,
       mayServeHttp: (routeKey) => table.mayServeHttp(routeKey),
       hosts: this.hosts,
+      shareDomain: this.shareDomain,
       internalHosts: this.internalHosts,
       methods: this.accessRules.methods,
       rateLimiter: new RuleRateLimiter({

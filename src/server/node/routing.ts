@@ -16,6 +16,7 @@ import { WorkerSelector } from '../workers/worker-selector.ts'
 import { ExposureMonitor } from './exposure-monitor.ts'
 import { CoreServices } from './core-services.ts'
 import { Resumption } from '../routing/resumption.ts'
+import { ShareDomain } from '../hosts/share-domain.ts'
 
 /**
  * The routing components: this process's upstreams, the table of other nodes, and the router that
@@ -62,13 +63,17 @@ export class RoutingServices extends CoreServices {
     budget: this.limits.budget,
     runLocal: this.processes.callPrimary ?? (async (name, body) => this.runCall(name, body)),
   })
-  readonly hosts = new HostDirectory(this.config.proxy.hosts, (name) =>
-    this.table.findEndpointByHost(name),
-  )
+  readonly shareDomain = new ShareDomain(this.config.sharing.domain)
+  readonly hosts = new HostDirectory(this.config.proxy.hosts, (name) => {
+    // A node without the share domain may have accepted the claim.
+    const routeKey = this.table.findEndpointByHost(name)
+    return routeKey && this.shareDomain.allows(name, routeKey) ? routeKey : undefined
+  })
   readonly internalHosts: InternalHostHandler[] = []
   readonly publicOrigins = new PublicOrigins({
     publicUrl: this.config.proxy.publicUrl,
     hosts: this.hosts,
+    shareDomain: this.shareDomain,
     tenants: this.tenants,
     findTenantByHost: (host) => this.authentication.proxyGate.findTenantByHost(host),
   })

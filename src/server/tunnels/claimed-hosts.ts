@@ -4,6 +4,7 @@ import { RepeatFilter } from '../../std/repeat-filter.ts'
 import type { HostTarget } from '../hosts/host-directory.ts'
 import { toRouteKey, displayName, splitRouteKey } from '../tenants/route-key.ts'
 import { LingeringHolds } from './lingering-holds.ts'
+import type { ShareDomain } from '../hosts/share-domain.ts'
 
 /** The maximum number of custom domains that a node's listeners may claim in total. */
 const HOSTS_MAX = 10_000
@@ -26,6 +27,7 @@ export interface ClaimedHostsOptions {
    * first DNS label as the endpoint id.
    */
   readonly lingerMs: number
+  readonly shareDomain?: ShareDomain
   readonly logger: Logger
 }
 
@@ -48,7 +50,9 @@ export class ClaimedHosts {
 
   /** Registers a new tunnel's host claims. Returns a function that releases them. */
   open(hosts: readonly string[], routeKey: RouteKey): () => void {
-    const releases = hosts.map((host) => this.claim(host, routeKey))
+    const releases = hosts
+      .filter((host) => this.mayClaim(host, routeKey))
+      .map((host) => this.claim(host, routeKey))
     return () => releases.forEach((release) => release?.())
   }
 
@@ -62,10 +66,17 @@ export class ClaimedHosts {
   }
 
   /**
-   * Returns a warning listing the claimed hosts that map to other endpoints, or undefined if there
-   * are none.
+   * Returns a warning listing the claimed hosts that are ignored or map to other endpoints, or
+   * undefined if there are none.
    */
   getConflictWarning(hosts: readonly string[], routeKey: RouteKey): string | undefined {
+    const ignoredHosts = hosts.filter((host) => !this.mayClaim(host, routeKey))
+    if (ignoredHosts.length > 0) {
+      return (
+        'some claimed hosts are ignored, because shares are served only on the share domain, and ' +
+        `nothing else is: ${ignoredHosts.join(', ')}`
+      )
+    }
     const claimant = splitRouteKey(routeKey)
     const conflicts = hosts.flatMap((host) => {
       const { endpointId, tenantId } = this.options.findHostTarget(host) ?? claimant
@@ -75,6 +86,10 @@ export class ClaimedHosts {
     })
     if (conflicts.length === 0) return undefined
     return `some claimed hosts are already routed to other endpoints: ${conflicts.join(', ')}`
+  }
+
+  private mayClaim(host: string, routeKey: RouteKey): boolean {
+    return this.options.shareDomain?.allows(host, routeKey) !== false
   }
 
   /** Returns the function that releases the claim, or undefined if there are too many hosts. */

@@ -1,10 +1,13 @@
 import { PUBLIC_URL_HEADER } from '../../protocol/piko-headers.ts'
 import { isHostLabel } from '../../std/host-label.ts'
 import { getTenantDomains } from '../../auth/settings.ts'
+import { ShareDomain } from '../hosts/share-domain.ts'
+import { toRouteKey } from '../tenants/route-key.ts'
 
 export interface PublicUrlOptions {
   /** `proxy.public_url`, such as `https://*.piko.example.com`. Empty if it is unset. */
   readonly publicUrl: string
+  readonly shareDomain?: ShareDomain
   readonly tenants: { get(id: string): { readonly domains: readonly string[] } | undefined }
 }
 
@@ -15,12 +18,16 @@ export interface PublicUrlOptions {
  *     https://*.piko.example.com       https://orders.piko.example.com
  *     https://piko.example.com         https://piko.example.com, with the header x-piko-endpoint
  *     the same for a tenant            https://orders.acme.example.com, if it has a domain
+ *
+ * With `sharing.domain`, a share gets a subdomain of that domain instead.
  */
 export class PublicUrls {
   private readonly publicUrl: string
   private readonly tenants: PublicUrlOptions['tenants']
+  private readonly shareDomain: ShareDomain
 
-  constructor({ publicUrl, tenants }: PublicUrlOptions) {
+  constructor({ publicUrl, tenants, shareDomain = new ShareDomain() }: PublicUrlOptions) {
+    this.shareDomain = shareDomain
     this.publicUrl = publicUrl
     this.tenants = tenants
   }
@@ -50,7 +57,9 @@ export class PublicUrls {
   }): URL | undefined {
     if (this.publicUrl === '') return undefined
     const url = new URL(this.publicUrl)
-    const [domain] = getTenantDomains(this.tenants.get(tenantId) ?? { domains: [] })
+    const [domain] = this.shareDomain.serves(toRouteKey(tenantId, endpointId))
+      ? [this.shareDomain.name]
+      : getTenantDomains(this.tenants.get(tenantId) ?? { domains: [] })
     // Without a tenant domain, clients select the tenant with a header, which a URL cannot express.
     if (tenantId !== '' && domain === undefined) return undefined
     const pattern = domain === undefined ? url.hostname : `*.${domain}`

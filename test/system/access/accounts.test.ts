@@ -307,6 +307,7 @@ test('sharing.http_only keeps HTTP and WebSockets, and rejects TCP, TLS and netw
   await startTcpAgent(upstream, service, asAnn(tcp))
   await startTcpAgent(upstream, service, asAnn(PRIVATE))
   await startTcpAgent(upstream, service, { ...asAnn(tls), protocol: 'tls' })
+  await startTcpAgent(upstream, service, { ...asAnn('private-ann--tls'), protocol: 'tls' })
   await startNetworkAgent(upstream, [target], asAnn(lan))
   const url = `http://127.0.0.1:${proxy.port}`
   const opens = async (id, options) =>
@@ -315,13 +316,13 @@ test('sharing.http_only keeps HTTP and WebSockets, and rejects TCP, TLS and netw
       () => false,
     )
   // The service reports a ClientHello as an invalid request.
-  const passesTls = async () => {
+  const passesTls = async (id = tls) => {
     let hasArrived = false
     service.server.once('clientError', (error, socket) => {
       hasArrived = error.code === 'HPE_INVALID_METHOD'
       socket.destroy()
     })
-    await once(connect({ ...proxy, servername: `${tls}.example.com` }), 'error')
+    await once(connect({ ...proxy, servername: `${id}.example.com` }), 'error')
     return hasArrived
   }
   const tryAll = async () => [await passesTls(), await opens(tcp), await opens(lan, { target })]
@@ -339,4 +340,12 @@ test('sharing.http_only keeps HTTP and WebSockets, and rejects TCP, TLS and netw
   expect(await getStatus(node, PUBLIC)).toBe(200)
   expect(await getStatus(node, PUBLIC, { upgrade: true })).toBe(101)
   expect(await opens(PRIVATE, { token: ann })).toBe(true)
+
+  expect(await fetchEndpointStatus(toTarget(node, ann), 'private-ann--tls')).toMatchObject({
+    access: 'restricted',
+    listeners: expect.toSatisfy(Boolean),
+  })
+  expect(await passesTls('private-ann--tls')).toBe(false)
+  await runPiko(`rule set tls --endpoint private-ann--tls --allow public ${atNode(node)}`)
+  await expect.poll(async () => passesTls('private-ann--tls')).toBe(true)
 })

@@ -175,7 +175,7 @@ test('piko server doctor skips the checks that older nodes do not support', asyn
   onTestFinished(() => void older.close())
   const { port } = older.address() as AddressInfo
   const { code, found } = await findings({ addresses: { admin: { port } } })
-  expect(found.map(({ status }) => status)).toEqual(Array.from({ length: 12 }, () => 'skipped'))
+  expect(found.map(({ status }) => status)).toEqual(Array.from({ length: 13 }, () => 'skipped'))
   expect(code).toBe(0)
 })
 

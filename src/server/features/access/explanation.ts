@@ -66,14 +66,13 @@ export function explain(node: NodeServices, query: ExplainQuery): Explanation | 
   if (endpointId === undefined) return 'the url names no endpoint; give the endpoint, too'
   const tenantId =
     hostTarget?.tenantId || query.tenant || authentication.proxyGate.findTenantByHost(host)
+  const kind = tcpId === undefined ? 'http' : 'tcp-websocket'
+  const rejection = node.shareDomain.check({ kind, host }, tenants.toRouteKey(tenantId, endpointId))
+  if (host !== '' && rejection) return `a request gets ${rejection.status}: ${rejection.error}`
   const getRules = (id: string): readonly AccessRule[] =>
     accessRules.get(tenants.toRouteKey(tenantId, id))
   const rules = getRules(endpointId)
-  const ruleSelection = selectRules(rules, {
-    target,
-    kind: tcpId === undefined ? 'http' : 'tcp-websocket',
-    headers: [],
-  })
+  const ruleSelection = selectRules(rules, { target, kind, headers: [] })
   // Tenants' keys alone do not make the proxy port require a token.
   const isAuthDisabled = !isAuthEnabled(node.config.proxy.auth)
   const defaultDescription = isAuthDisabled ? CALLER_DESCRIPTIONS.public : CALLER_DESCRIPTIONS.token

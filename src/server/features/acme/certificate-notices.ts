@@ -7,7 +7,6 @@ import type {
   HostWithoutCertificate,
 } from '../../certificates/port-tls.ts'
 import type { ServerConfig } from '../../settings.ts'
-import { splitRouteKey } from '../../tenants/route-key.ts'
 import { isTcpOnly } from '../../tunnels/tcp-endpoint-advertiser.ts'
 import type { Tunnel } from '../../tunnels/tunnel.ts'
 import type { NodeServices, PrimaryServices } from '../feature.ts'
@@ -113,7 +112,8 @@ export class CertificateNotices {
       isPublicName(name) &&
       !wantedNames.isCovered('proxy', name) &&
       !this.node.records.get(CERTIFICATE_RECORD, name)
-    const explicitNames = [...hosts, ...wantedNames.getConfiguredHosts(routeKey)].filter(
+    const claimedNames = hosts.filter((host) => this.node.shareDomain.allows(host, routeKey))
+    const explicitNames = [...claimedNames, ...wantedNames.getConfiguredHosts(routeKey)].filter(
       isUncovered,
     )
     const derivedNames = wantedNames.getEndpointNames(routeKey).filter(isUncovered)
@@ -138,7 +138,7 @@ export class CertificateNotices {
       }
     }
     if (!this.isNewName(host)) return undefined
-    const deferral = this.getBudget().findDeferral(host, splitRouteKey(routeKey).tenantId)
+    const deferral = this.getBudget().findDeferral(host, this.getWantedNames().getOwner(routeKey))
     if (deferral === undefined) return undefined
     const { reason, retryAtMs } = deferral
     const retryClause = retryAtMs === undefined ? '' : ` before ${formatTimestamp(retryAtMs)}`

@@ -119,6 +119,8 @@ export const PROGRESS_RECORD = defineRecordKind({
      */
     admittedMs: 'integer',
     tenantId: 'text',
+    /** The account whose quota was charged, if the host name belongs to a share. */
+    account: 'text?',
     /** The challenge type to use for the next order. */
     challenge: 'text?',
     /** The URL of the order in progress, and the private key for the ordered certificate. */

@@ -82,7 +82,8 @@ const dnsSection = section(
       help:
         'Domains whose dns-01 challenges the built-in name server answers. Requires ' +
         'bind_addr. If proxy.public_url has a wildcard, the default is the domain after the ' +
-        '"*.". Domains that are not listed get a separate certificate for each host name.',
+        '"*.". The default also includes sharing.domain. Domains that are not listed get a ' +
+        'separate certificate for each host name.',
     }),
     nameServer: text({
       ifEmpty: 'harmless',
@@ -268,10 +269,11 @@ function hasDnsSolver({ bindAddr, hook, rfc2136 }: AcmeDnsConfig): boolean {
  * Returns the domains delegated to the built-in name server, or undefined if the server is disabled
  * or there is no domain.
  */
-export function getDelegation({ acme, proxy }: NodeSettings): Delegation | undefined {
+export function getDelegation({ acme, proxy, sharing }: NodeSettings): Delegation | undefined {
   if (acme.dns.bindAddr === undefined) return undefined
   const host = URL.canParse(proxy.publicUrl) ? normalizeHost(new URL(proxy.publicUrl).hostname) : ''
   const defaultDomains = host.startsWith('*.') && DOMAIN.test(host.slice(2)) ? [host.slice(2)] : []
+  if (sharing.domain !== '') defaultDomains.push(sharing.domain)
   const domains = acme.dns.domains.length > 0 ? acme.dns.domains.map(normalizeHost) : defaultDomains
   const [firstDomain] = [...defaultDomains, ...domains]
   if (firstDomain === undefined) return undefined
@@ -290,6 +292,7 @@ export function canPublishTxt(config: NodeSettings, name: string): boolean {
 interface NodeSettings {
   readonly acme: { readonly dns: AcmeDnsConfig }
   readonly proxy: { readonly publicUrl: string }
+  readonly sharing: { readonly domain: string }
   readonly stateDir: string
   readonly stateUrl: { readonly isSet: boolean }
   readonly cluster: {

@@ -14,6 +14,7 @@ const port = object('PortAddress', 'How to connect to a port.', {
 const addressesSchema = object('Addresses', 'The addresses that agents and clients connect to.', {
   proxy: port,
   upstream: port,
+  share_domain: optional(text('The domain that serves shares, if `sharing.domain` is set.')),
   downloads: optional(flag('Whether the node serves Piko downloads at the `upstream` URL.')),
 })
 
@@ -22,6 +23,7 @@ export type AddressesDocument = InferValue<typeof addressesSchema>
 
 interface AddressProvider {
   readonly getAddress: (name: 'proxy' | 'upstream') => PortAddressDocument
+  readonly shareDomain: string
   readonly hasDownloads: () => boolean
 }
 
@@ -33,9 +35,10 @@ const getAddresses = operation({
   resource: 'any',
   summary: 'Returns the addresses that agents and clients connect to.',
   response: addressesSchema,
-  respond: ({ getAddress, hasDownloads }: AddressProvider) => ({
+  respond: ({ getAddress, hasDownloads, shareDomain }: AddressProvider) => ({
     proxy: getAddress('proxy'),
     upstream: getAddress('upstream'),
+    ...(shareDomain !== '' && { share_domain: shareDomain }),
     downloads: hasDownloads(),
   }),
 })
@@ -46,6 +49,7 @@ const getAddresses = operation({
 export const addresses = definePrimaryFeature({
   operations: [getAddresses],
   build: (node, { configuration }) => ({
+    shareDomain: node.shareDomain.name,
     hasDownloads: () => configuration.effective.downloads.enabled,
     getAddress: (name) => {
       const { effective } = configuration

@@ -335,15 +335,16 @@ async function choosePortNumber(
 
 function toPortAddress(
   { node, settings }: PortContext,
-  { endpointId, untilMs }: TcpPort,
+  { endpointId, tenantId, untilMs }: TcpPort,
   port: number,
 ) {
+  const shareHost = node.shareDomain.getHost(node.tenants.toRouteKey(tenantId, endpointId))
   const { publicUrl } = settings()
   const host = URL.canParse(publicUrl)
     ? new URL(publicUrl).hostname.replace('*', isHostLabel(endpointId) ? endpointId : 'tcp')
     : (parseHostPort(node.table.localNode.proxyAddress)?.host ?? '')
   const until = untilMs === undefined ? undefined : formatTimestamp(untilMs)
-  return { host: host.replaceAll(/[[\]]/g, ''), port, until }
+  return { host: shareHost ?? host.replaceAll(/[[\]]/g, ''), port, until }
 }
 
 function toPortDocument(context: PortContext, portEntry: ListedPort): PortDocument {

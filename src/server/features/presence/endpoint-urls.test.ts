@@ -5,6 +5,7 @@ import { HostDirectory } from '../../hosts/host-directory.ts'
 import { toRouteKey } from '../../tenants/route-key.ts'
 import { TenantDirectory } from '../../tenants/tenant-directory.ts'
 import { listEndpointUrls } from './endpoint-urls.ts'
+import { ShareDomain } from '../../hosts/share-domain.ts'
 
 const hosts = [
   { host: 'shop.test', endpoint: 'shop', tenant: '', path: '' },
@@ -17,6 +18,7 @@ for (const host of ['wiki.test', '*.wiki.test', 'shop.test']) {
   table.upsertKey('n1', hostKey(host), 'wiki', 0)
 }
 const node = {
+  shareDomain: new ShareDomain(),
   table,
   hosts: new HostDirectory(hosts, (name) => table.findEndpointByHost(name)),
   tenants: new TenantDirectory([{ id: 'acme', domains: ['acme.test'] }]),

@@ -19,7 +19,7 @@ export function listEndpointUrls(
   { publicUrl, hosts: rules }: { readonly publicUrl: string; readonly hosts: readonly HostRule[] },
   routeKey: RouteKey,
 ): string[] {
-  const { table, tenants, hosts, authentication } = node
+  const { table, tenants, hosts, authentication, shareDomain } = node
   const isTls = table
     .getServingNodes(routeKey)
     .some(({ id }) => table.tlsEndpoints.hasOnNode(id, routeKey))
@@ -43,7 +43,10 @@ export function listEndpointUrls(
     tenants,
     findTenantByHost,
   })
+  const shareHost = shareDomain.getHost(routeKey)
+  if (shareHost !== undefined) return [origins.formatOrigin(shareHost)]
   return [...candidates]
+    .filter((host) => shareDomain.allows(host, routeKey))
     .flatMap((host) => getUrlsOnHost(node, origins, host, routeKey))
     .slice(0, URLS_MAX)
 }

@@ -1,5 +1,4 @@
 import { X509Certificate } from 'node:crypto'
-import { isReservedName } from '../../../auth/account.ts'
 import { ROOT_CAS_CHARACTERS_MAX } from '../../../protocol/network-header.ts'
 import { parseTarget, parseTargetName, TARGET_FORMAT_HINT } from '../../../protocol/target.ts'
 import { asRouteKey } from '../../../cluster/route-key.ts'
@@ -47,6 +46,7 @@ import {
 } from './service-record.ts'
 import type { ServiceState, ServiceStates } from './service-states.ts'
 import type { ServiceUpstreams } from './service-upstreams.ts'
+import { isReservedName } from '../../../std/reserved-name.ts'
 
 /**
  * The maximum number of services per network. Each adds a gossip key on every node that has a

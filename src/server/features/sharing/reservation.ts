@@ -1,4 +1,4 @@
-import { getAccountPrefixes, isReservedName } from '../../../auth/account.ts'
+import { getAccountPrefixes } from '../../../auth/account.ts'
 import type { ClusterNode } from '../../../cluster/node.ts'
 import type { RouteKey } from '../../../cluster/route-key.ts'
 import { loadValue } from '../../../config/read/load-config.ts'
@@ -7,10 +7,17 @@ import type { RequestFilter } from '../../access/request-filter.ts'
 import { accessRuleSection } from '../../access/rules/settings.ts'
 import type { ProblemDetails } from '../../problems/problem-list.ts'
 import type { ServerConfig } from '../../settings.ts'
-import { splitRouteKey } from '../../tenants/route-key.ts'
 import type { NodeServices } from '../feature.ts'
+import { isShare } from '../../hosts/share-domain.ts'
+import { deniesShareTls } from '../../access/node-exposure.ts'
+import { isReservedName } from '../../../std/reserved-name.ts'
 
 export const RESERVED_REPLY = requestError(403, 'endpoint is reserved for an account')
+
+const PRIVATE_TLS_REPLY = requestError(
+  403,
+  'TLS passthrough to a private share needs an access rule',
+)
 
 const PUBLIC_RULE = { endpoint: 'public-*--*', allow: ['public'] }
 const REPORTED_ENDPOINTS_MAX = 10
@@ -32,7 +39,7 @@ export class Reservation {
     this.isEnabled = isEnabled
     hosts.isUnclaimable = isEnabled ? isReservedHost : undefined
     table.setRouteFilter(
-      isEnabled ? (owner, key) => this.checksListeners(owner) || !isReserved(key) : undefined,
+      isEnabled ? (owner, key) => this.checksListeners(owner) || !isShare(key) : undefined,
     )
     accessRules.setSharingRule(
       isEnabled ? { ...loadValue(accessRuleSection, PUBLIC_RULE), isHttpOnly } : undefined,
@@ -41,22 +48,27 @@ export class Reservation {
   }
 
   getFilter(routeKey: RouteKey): RequestFilter | undefined {
-    if (!this.isEnabled || !isReserved(routeKey)) return undefined
+    if (!this.isEnabled || !isShare(routeKey)) return undefined
     return {
       listener: ({ grant, tenantId }) => {
         // Tenants sign their own tokens, and could spell out any prefix.
         const prefixes = tenantId === '' ? getAccountPrefixes(grant) : []
         return prefixes.some((prefix) => routeKey.startsWith(prefix)) ? undefined : RESERVED_REPLY
       },
-      // A network service that predates the reservation must not become public.
-      request: () => (this.node.table.networkByService.has(routeKey) ? RESERVED_REPLY : undefined),
+      request: ({ request }) => {
+        // A network service that predates the reservation must not become public.
+        if (this.node.table.networkByService.has(routeKey)) return RESERVED_REPLY
+        return request.kind === 'tls' && deniesShareTls(this.node, routeKey)
+          ? PRIVATE_TLS_REPLY
+          : undefined
+      },
       isBlocked: () => this.node.table.networkByService.has(routeKey),
     }
   }
 
   /** Lists the connected endpoints that have reserved names. */
   listEndpoints(nodes = [...this.node.table.nodes()]): RouteKey[] {
-    const keys = nodes.flatMap(({ endpoints }) => [...endpoints.keys()].filter(isReserved))
+    const keys = nodes.flatMap(({ endpoints }) => [...endpoints.keys()].filter(isShare))
     return [...new Set(keys)].toSorted()
   }
 
@@ -77,7 +89,7 @@ export class Reservation {
         remedy: 'set sharing.enabled on every node, and rename endpoints that belong to no account',
       })
     }
-    for (const service of [...table.networkByService.keys()].filter(isReserved)) {
+    for (const service of [...table.networkByService.keys()].filter(isShare)) {
       problems.push({
         code: 'reserved-name-in-use',
         subject: service,
@@ -91,11 +103,6 @@ export class Reservation {
   private checksListeners({ id, isWorker, isSharingEnabled }: ClusterNode): boolean {
     return isSharingEnabled || isWorker || id === this.node.table.localNode.id
   }
-}
-
-/** A tenant's own namespace has no reserved names, and the public rule does not match it. */
-function isReserved(routeKey: RouteKey): boolean {
-  return isReservedName(routeKey) && splitRouteKey(routeKey).tenantId === ''
 }
 
 function isReservedHost(host: string): boolean {

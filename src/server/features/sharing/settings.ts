@@ -1,5 +1,7 @@
 import { flag } from '../../../config/schema/number-fields.ts'
 import { section } from '../../../config/schema/section.ts'
+import { text } from '../../../config/schema/text-fields.ts'
+import { isHostOrWildcard } from '../../../std/host-name.ts'
 
 export const sharingSection = section(
   {
@@ -10,6 +12,15 @@ export const sharingSection = section(
         'public-*--* and private-*--* for accounts, and makes public-*--* public unless ' +
         'another access rule matches. Set it on every node.',
     }),
+    domain: text({
+      ifEmpty: 'deliberate',
+      check: validateDomain,
+      help:
+        'Separate registered domain for shares, such as example-shares.com, which keeps them ' +
+        'away from the cookies of other endpoints. Shares are then served only at its ' +
+        'subdomains, and nothing else is. The scheme and port are those of proxy.public_url. ' +
+        'Set it on every node.',
+    }),
     httpOnly: flag({
       reload: true,
       help:
@@ -19,3 +30,9 @@ export const sharingSection = section(
   },
   { help: 'Personal endpoints for developers.' },
 )
+
+function validateDomain(domain: string): string | undefined {
+  const isDnsName = isHostOrWildcard(`*.${domain}`) && !/(^|\.)\d+$/.test(domain)
+  if (domain === '' || isDnsName) return undefined
+  return 'domain must be a lowercase DNS name such as example.net, without https://, * or a port'
+}

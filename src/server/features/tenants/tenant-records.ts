@@ -206,6 +206,8 @@ class TenantRecords {
     if (typeof tenant === 'string') return ApiError.fromText('invalid-request', tenant)
     const validationError = validateTenantDomains(tenant)
     if (validationError !== undefined) return new ApiError('invalid-request', validationError)
+    if (getTenantDomains(tenant).some((name) => this.node.shareDomain.contains(name)))
+      return new ApiError('invalid-request', 'a tenant cannot have a domain within sharing.domain')
     const versionError = isAuthEnabled(tenant.auth)
       ? undefined
       : checkPeersSupport(this.node.table, 'keyless-tenants', 'tenants without keys')

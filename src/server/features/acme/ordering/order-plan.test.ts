@@ -11,7 +11,8 @@ import { CERTIFICATE_RECORD, PROGRESS_RECORD } from '../records.ts'
 import { canPublishTxt } from '../settings.ts'
 import { OrderPlan } from './order-plan.ts'
 import { getOrderDueAtMs, computeStatus, WEEK_MS } from './schedule.ts'
-import { FAILING_NAMES_MAX, getRegisteredDomain } from './weekly-budget.ts'
+import { FAILING_NAMES_MAX } from './weekly-budget.ts'
+import { getRegisteredDomain } from '../../../../std/host-name.ts'
 
 const directory = 'https://localhost/dir'
 const NOW_MS = 1_000 * DAY_MS
@@ -272,6 +273,39 @@ test("OrderPlan: an account's stopped shares count against its quota, also under
     'public-ann--web.piko.test': 'deferred',
     'public-bob--web.piko.test': 'pending',
   })
+})
+
+test("OrderPlan: hosts that a share claims count against its account's quota", () => {
+  const progresses = { 'stopped.piko.test': progress({ account: 'ann' }) }
+  const keys = Object.fromEntries(
+    numbered(9, (i) => [hostKey(`h${i}.piko.test`), 'public-ann--web']),
+  )
+  const states = Object.values(plan({ flags: SHARING, progresses, keys }))
+  expect(states.filter((state) => state === 'pending')).toHaveLength(4)
+})
+
+test.each([
+  [[], ['public-ann--web.shares.test', 'shop.piko.test']],
+  [['--acme.dns.bind-addr=:53'], ['*.piko.test', '*.shares.test']],
+  [
+    ['--acme.dns.bind-addr=:53', '--acme.dns.domains=piko.test'],
+    ['*.piko.test', 'public-ann--web.shares.test'],
+  ],
+])('OrderPlan: only shares get names on the share domain, with %j', (dnsFlags, expected) => {
+  const flags = [...SHARING, '--sharing.domain=shares.test', ...dnsFlags]
+  const keys = { [hostKey('ann.test')]: 'public-ann--web', [hostKey('a.shares.test')]: 'shop' }
+  expect(names({ flags, keys, online: ['shop', 'public-ann--web'] })).toEqual(expected)
+})
+
+test("OrderPlan: reserved labels are not ordered from Let's Encrypt", () => {
+  const flags = ['--acme.directory=https://acme-v02.api.letsencrypt.org/directory']
+  const online = ['qa--app', 'h---a', 'xn--0', 'dev--app', 'xn--bcher-kva']
+  expect(names({ flags, online })).toEqual(['dev--app.piko.test', 'xn--bcher-kva.piko.test'])
+  expect(planOf({ flags, online: ['qa--app'] }).toDocuments()).toMatchObject([
+    { state: 'ineligible', last_error: expect.stringContaining('third and fourth') },
+  ])
+  expect(plan({ flags, online, allowsWildcards: true })).toEqual({ '*.piko.test': 'pending' })
+  expect(names({ online })).toHaveLength(online.length)
 })
 
 test('OrderPlan: failing orders for shares do not defer other endpoints', () => {

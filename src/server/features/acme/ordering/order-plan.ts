@@ -13,7 +13,8 @@ import {
   type NameSources,
   type PortName,
 } from './wanted-names.ts'
-import { getRegisteredDomain, WeeklyBudget, type Deferral } from './weekly-budget.ts'
+import { WeeklyBudget, type Deferral } from './weekly-budget.ts'
+import { getRegisteredDomain } from '../../../../std/host-name.ts'
 
 /**
  * How many times a host name's first order may fail before a problem is reported. This gives every
@@ -158,8 +159,8 @@ export function loadBudget(sources: NameSources, nowMs: number): WeeklyBudget {
 }
 
 /**
- * Returns a function that finds the account behind a host name. It needs only the name, so a share
- * still counts against its account after it has stopped.
+ * Returns a function that finds the account behind a host name. It is used for order records that
+ * name no account, such as those of earlier versions.
  */
 function createAccountLookup({
   sharing,

@@ -166,7 +166,7 @@ export class OrderRunner {
    */
   private async loadAttempt(wantedName: WantedName, signal: AbortSignal): Promise<OrderAttempt> {
     const { records, config } = this.node
-    const { name, source, tenantId } = wantedName
+    const { name, source, tenantId, account } = wantedName
     const { directory } = config.acme
     await records.compareAndSet(PROGRESS_RECORD, name, () => undefined, 'best-effort')
     await records.compareAndSet(CERTIFICATE_RECORD, name, () => undefined, 'best-effort')
@@ -177,6 +177,7 @@ export class OrderRunner {
       replacesMs: currentCertificate?.notAfterMs ?? 0,
       admittedMs: currentCertificate === undefined ? Date.now() : 0,
       tenantId,
+      ...(account !== undefined && { account }),
       failures: 0,
     }
     return { name, source, tenantId, ...status, progress, signal }

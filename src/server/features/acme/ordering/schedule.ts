@@ -113,6 +113,7 @@ export function resetProgressAfterIssuance(
     directory,
     admittedMs,
     tenantId,
+    ...(progress.account !== undefined && { account: progress.account }),
     challenge: challengeType,
     replacesMs: notAfterMs,
     failures: 0,

@@ -1,3 +1,5 @@
+import { domainToUnicode } from 'node:url'
+import { parseAccountName } from '../../../../auth/account.ts'
 import { getTenantDomains } from '../../../../auth/settings.ts'
 import type { ClusterTable } from '../../../../cluster/cluster-table.ts'
 import type { RouteKey } from '../../../../cluster/route-key.ts'
@@ -20,6 +22,7 @@ import {
 } from '../records.ts'
 import { canPublishTxt, type ChallengeType } from '../settings.ts'
 import { getRenewalDeadlineMs, computeStatus, type HostCertificateStatus } from './schedule.ts'
+import { isShare, ShareDomain } from '../../../hosts/share-domain.ts'
 
 /** Letters, digits and inner hyphens (RFC 1123 §2.1). CAs reject `_`. */
 const DNS_LABEL = /^(?!-)[a-z\d-]{1,63}(?<!-)$/i
@@ -37,6 +40,9 @@ const WILDCARD_REQUIRES_DNS = 'a wildcard host needs acme.dns for its domain on 
 const INVALID_DNS_NAME =
   'authorities take only letters, digits and inner hyphens in a name, and 253 characters at ' +
   'most; choose another name, or get its domain a wildcard through acme.dns'
+const RESERVED_LABEL =
+  `Let's Encrypt refuses a label whose third and fourth characters are "--"; choose another ` +
+  'name, or get its domain a wildcard through acme.dns'
 
 /** A host name or wildcard that needs a certificate. */
 export interface WantedName {
@@ -44,6 +50,8 @@ export interface WantedName {
   readonly source: 'settings' | 'endpoint'
   /** The endpoint's tenant, or '' if it has none. */
   readonly tenantId: string
+  /** Set if the endpoint is a share. */
+  readonly account?: string | undefined
 }
 
 /** A host name that needs a certificate, and the first port that serves it. */
@@ -109,6 +117,9 @@ export class WantedNames {
    */
   private readonly needsPerNameCertificates: boolean
   private readonly publicHost: string
+  private readonly shareDomain: ShareDomain
+  /** Whether the CA is known to refuse reserved labels. A private CA may accept them. */
+  private readonly refusesReservedLabels: boolean
   /**
    * The `proxy.hosts` rules that derive the endpoint ID from the subdomain, using the `{1}`
    * placeholder.
@@ -132,6 +143,8 @@ export class WantedNames {
       admin: namesInCertificateFiles('admin'),
     }
     this.publicHost = parseHostName(config.proxy.publicUrl)
+    this.shareDomain = new ShareDomain(config.sharing.domain)
+    this.refusesReservedLabels = parseHostName(config.acme.directory).endsWith('.letsencrypt.org')
     this.labelRules = config.proxy.hosts.filter(({ endpoint }) =>
       endpoint.includes(LABEL_PLACEHOLDER),
     )
@@ -164,9 +177,8 @@ export class WantedNames {
     if (!config.proxy.tls.acme) return this
     for (const host of table.claimedHosts()) {
       const routeKey = table.findEndpointByHost(host)
-      if (routeKey !== undefined && !table.tlsEndpoints.has(routeKey)) {
-        this.add('proxy', host, routeKey)
-      }
+      if (routeKey === undefined || table.tlsEndpoints.has(routeKey)) continue
+      if (this.shareDomain.allows(host, routeKey)) this.add('proxy', host, routeKey)
     }
     for (const [routeKey, servesHttp] of this.needsPerNameCertificates
       ? this.getOnlineEndpoints()
@@ -185,6 +197,7 @@ export class WantedNames {
     const { tenantId, endpointId } = splitRouteKey(routeKey)
     const toSubdomain = (domain: string, label: string) =>
       isHostLabel(label) ? [`${label.toLowerCase()}.${domain}`] : []
+    if (this.shareDomain.serves(routeKey)) return toSubdomain(this.shareDomain.name, endpointId)
     const tenantDomains = getTenantDomains(tenants.get(tenantId) ?? { domains: [] })
     const domains =
       tenantDomains.length === 0 && isWildcard(this.publicHost)
@@ -196,6 +209,13 @@ export class WantedNames {
         .filter((rule) => tenants.toRouteKey(rule.tenant, endpointId) === routeKey)
         .flatMap((rule) => toSubdomain(rule.host.slice(2), findLabel(rule, endpointId))),
     ]
+  }
+
+  /** Returns whose certificate quota an endpoint's host names count against. */
+  getOwner(routeKey: RouteKey): Pick<WantedName, 'tenantId' | 'account'> {
+    const { tenantId, endpointId } = splitRouteKey(routeKey)
+    const hasAccount = this.sources.config.sharing.enabled && isShare(routeKey)
+    return hasAccount ? { tenantId, account: parseAccountName(endpointId) } : { tenantId }
   }
 
   /** Returns the hosts that `proxy.hosts` maps explicitly to the endpoint. */
@@ -227,7 +247,8 @@ export class WantedNames {
     const labels = name.replace(/^\*\./, '').split('.')
     const isValid =
       name.length <= NAME_CHARACTERS_MAX && labels.every((label) => DNS_LABEL.test(label))
-    return isValid ? undefined : INVALID_DNS_NAME
+    if (!isValid) return INVALID_DNS_NAME
+    return this.refusesReservedLabels && labels.some(isReservedLabel) ? RESERVED_LABEL : undefined
   }
 
   /** Whether the name has a certificate, or had one that expired while its renewal was failing. */
@@ -259,10 +280,10 @@ export class WantedNames {
   private add(port: Port, name: string, routeKey?: RouteKey): void {
     if (this.isCovered(port, name) || !isPublicName(name) || this.ineligibleNames.has(name)) return
     const source = routeKey === undefined ? 'settings' : 'endpoint'
-    const tenantId = routeKey === undefined ? '' : splitRouteKey(routeKey).tenantId
+    const owner = routeKey === undefined ? { tenantId: '' } : this.getOwner(routeKey)
     const reason = this.getIneligibleReason(name)
-    if (reason === undefined) this.names.set(name, { name, source, tenantId, port })
-    else this.ineligibleNames.set(name, { name, source, tenantId, port, reason })
+    if (reason === undefined) this.names.set(name, { name, source, ...owner, port })
+    else this.ineligibleNames.set(name, { name, source, ...owner, port, reason })
   }
 }
 
@@ -320,7 +341,7 @@ function getConfiguredNames({
   table,
   tenants,
 }: NameSources): { port: Port; name: string }[] {
-  const { proxy, upstream, admin } = config
+  const { proxy, upstream, admin, sharing } = config
   const isPassthrough = ({ tenant, endpoint }: HostRule) =>
     table.tlsEndpoints.has(tenants.toRouteKey(tenant, endpoint))
   const withPort = (port: Port, names: readonly string[]) => names.map((name) => ({ port, name }))
@@ -329,6 +350,7 @@ function getConfiguredNames({
     ...withPort(upstream.shareProxyPort ? 'proxy' : 'upstream', agentHosts),
     ...withPort('proxy', [
       parseHostName(proxy.publicUrl),
+      ...(sharing.domain === '' ? [] : [`*.${sharing.domain}`]),
       parseHostName((hasLogin(proxy.login) && getCallbackOrigin(proxy)) || ''),
       ...proxy.hosts.filter((rule) => !isPassthrough(rule)).map(({ host }) => host),
       ...tenants.all().flatMap((tenant) => getTenantDomains(tenant).map((domain) => `*.${domain}`)),
@@ -348,6 +370,12 @@ function findLabel({ endpoint }: HostRule, endpointId: string): string {
   const start = endpoint.indexOf(LABEL_PLACEHOLDER)
   const label = endpointId.slice(start, start + length)
   return parts.join(label) === endpointId ? label : ''
+}
+
+/** Whether a label is reserved (R-LDH, RFC 5890 §2.3.1) and is not valid Punycode. */
+function isReservedLabel(label: string): boolean {
+  if (label.slice(2, 4) !== '--') return false
+  return !label.startsWith('xn') || ['', label].includes(domainToUnicode(label))
 }
 
 function parseHostName(url: string): string {

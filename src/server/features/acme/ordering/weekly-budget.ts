@@ -1,6 +1,7 @@
 import { NAMES_MAX, type OrderProgress } from '../records.ts'
 import { WEEK_MS } from './schedule.ts'
 import type { WantedName } from './wanted-names.ts'
+import { getRegisteredDomain } from '../../../../std/host-name.ts'
 
 /**
  * Endpoints may use 90 % of the cluster's limit on certificate host names. The rest is reserved for
@@ -29,6 +30,8 @@ export interface Deferral {
   /** When the rate limit will next allow the order, if known. */
   readonly retryAtMs?: number | undefined
 }
+
+type Owner = Pick<WantedName, 'tenantId' | 'account'>
 
 interface WeeklyBudgetOptions {
   /** The number of new names allowed per registered domain per week. */
@@ -65,13 +68,11 @@ export class WeeklyBudget {
     this.nameCount = options.nameCount
   }
 
-  count(
-    name: string,
-    { admittedMs, tenantId }: Pick<OrderProgress, 'admittedMs' | 'tenantId'>,
-  ): void {
+  count(name: string, order: Owner & Pick<OrderProgress, 'admittedMs'>): void {
+    const { admittedMs } = order
     if (admittedMs + WEEK_MS <= this.options.nowMs) return
     const domain = getRegisteredDomain(name)
-    const { group, account } = this.findOwner(name, tenantId)
+    const { group, account } = this.findOwner(name, order)
     const keys = [domain, `${domain} ${group}`]
     if (account !== undefined) keys.push(`${domain} ${group} ${account}`)
     for (const key of keys) {
@@ -81,8 +82,8 @@ export class WeeklyBudget {
   }
 
   /** Records that the first certificate order for a host name is failing. */
-  recordFailingOrder({ name, tenantId }: WantedName): void {
-    const { group } = this.findOwner(name, tenantId)
+  recordFailingOrder(wantedName: WantedName): void {
+    const { group } = this.findOwner(wantedName.name, wantedName)
     this.failingCounts.set(group, (this.failingCounts.get(group) ?? 0) + 1)
   }
 
@@ -90,10 +91,11 @@ export class WeeklyBudget {
    * Counts a host name against the weekly limit, or returns why its order is deferred. Host names
    * from the configuration are always admitted.
    */
-  admit({ name, source, tenantId }: WantedName): Deferral | undefined {
-    const deferral = source === 'endpoint' ? this.findDeferral(name, tenantId) : undefined
+  admit({ name, source, tenantId, account }: WantedName): Deferral | undefined {
+    const deferral =
+      source === 'endpoint' ? this.findDeferral(name, { tenantId, account }) : undefined
     if (deferral !== undefined) return deferral
-    this.count(name, { admittedMs: this.options.nowMs, tenantId })
+    this.count(name, { admittedMs: this.options.nowMs, tenantId, account })
     this.nameCount += 1
     return undefined
   }
@@ -102,10 +104,11 @@ export class WeeklyBudget {
    * Returns why the order for a new endpoint host name would be deferred right now. Does not count
    * the name against the limit.
    */
-  findDeferral(name: string, tenantId: string): Deferral | undefined {
+  findDeferral(name: string, owner: Owner): Deferral | undefined {
+    const { tenantId } = owner
     const { limitPerDomain, isShared } = this.options
     const domain = getRegisteredDomain(name)
-    const { group, account } = this.findOwner(name, tenantId)
+    const { group, account } = this.findOwner(name, owner)
     const checkLimit = (key: string, max: number, limitName: string): Deferral | undefined => {
       const usage = this.usage.get(key)
       if ((usage?.count ?? 0) < max) return undefined
@@ -148,19 +151,9 @@ export class WeeklyBudget {
   /** Returns whose quotas a host name counts against. Tenants have no accounts. */
   private findOwner(
     name: string,
-    tenantId: string,
+    { tenantId, account: knownAccount }: Owner,
   ): { group: string; account: string | undefined } {
-    const account = tenantId === '' ? this.options.findAccount(name) : undefined
+    const account = tenantId === '' ? (knownAccount ?? this.options.findAccount(name)) : undefined
     return { group: account === undefined ? tenantId : ALL_ACCOUNTS, account }
   }
-}
-
-/**
- * Approximates the registered domain (eTLD+1) by which CAs count certificates: `example.com`,
- * `example.co.uk`. Piko has no public suffix list, so the result may be too short, in which case
- * unrelated domains share one budget.
- */
-export function getRegisteredDomain(name: string): string {
-  const labelCount = /\.(co|com|org|net|ac|edu|gov|ne|or)\.[a-z]{2}$/.test(name) ? 3 : 2
-  return name.split('.').slice(-labelCount).join('.')
 }
