@@ -95,6 +95,9 @@ test('a list claim yields at most 100 matches and only one tenant', () => {
 
 test.each([
   [{ audience: undefined }, 'missing audience'],
+  [{ client_secret: 'a' }, 'needs client_id'],
+  [{ callback_port: 1 }, 'needs client_id'],
+  [{ mappings: [{ claims: { email: '*@{org}.com' } }] }, 'has * before its end'],
   [{ mappings: [] }, 'missing mappings'],
   [{ issuer: 'kubernetes' }, 'or set jwks_url'],
   [{ issuer: 'http://id.example.com', token: 'secret' }, 'only sent over https'],
@@ -121,4 +124,30 @@ test('duplicate issuers and more than 100 issuers are rejected', () => {
   expect(loadValue(authSection, { issuers: issuers.slice(1) }).issuers).toHaveLength(100)
   expect(() => loadValue(authSection, { issuers })).toThrow('over 100 issuers')
   expect(() => loadValue(authSection, { issuers: [issuers[0], issuers[0]] })).toThrow('twice')
+})
+
+test.each([
+  ['*@example.com', 'Ann+x@Example.com', true],
+  ['*@Example.com', 'ann@example.com', true],
+  ['{user}@example.com', 'Ann@Example.com', true],
+  ['*@example.com', 'ann@sub.example.com', false],
+  ['*@example.com', 'ann@example.com.test', false],
+  ['*@example.com', 'ann@other.test@example.com', false],
+])('whether the pattern %s matches %s is %s', (pattern, email, matches) => {
+  const mapping = mappingOf({ claims: { email: pattern }, account: 'email' })
+  expect(mapping.getPermissions({ email, email_verified: true }) !== undefined).toBe(matches)
+})
+
+test.each([
+  ['groups', { claims: { sub: '*', groups: 'c' } }],
+  ['groups', { claims: { groups: '{group}' }, tenant: '{group}' }],
+  ['sub', { claims: { groups: '{group}', sub: '{name}' }, hosts: ['{name}.example.com'] }],
+  ['email_verified', { claims: { email: '*@example.com' }, listen: ['a'] }],
+  ['email_verified', { ...ANY, account: 'email' }],
+  ['upn', { ...ANY, account: 'upn' }],
+  ['oid', { ...ANY, account: 'oid' }],
+])('the claim %s is blamed for a mismatch with %j', (claim, settings) => {
+  const claims = { sub: 'A', groups: ['a', 'b'], email: 'a@example.com', upn: 'a@example.com' }
+  expect(mappingOf(settings).getPermissions(claims)).toBeUndefined()
+  expect(mappingOf(settings).explainMismatch(claims).claim).toBe(claim)
 })

@@ -9,7 +9,14 @@ import {
   isUnambiguous,
   type PlaceholderValues,
 } from './claim-template.ts'
-import { type Claims, getClaimValues, lowercaseEmail } from './claims.ts'
+import {
+  type Claims,
+  getClaimValues,
+  getEmailDomain,
+  lowercaseEmail,
+  parseDomainPattern,
+} from './claims.ts'
+import type { FailedClaim } from './denial.ts'
 import type { Grant } from './grant.ts'
 import { readHosts } from './host-grant.ts'
 import { parseCondition, type MappingConfig } from './issuer-settings.ts'
@@ -33,9 +40,23 @@ const CLAIM_MATCHES_MAX = 100
  */
 const LABEL_PATTERN = /^[a-z\d-]+$/
 
+interface Condition {
+  readonly claim: string
+  readonly pattern: string
+  readonly template: ClaimTemplate
+  /** Set if the pattern is `*@example.com`. */
+  readonly domain: string | undefined
+}
+
+/** Why a mapping does not apply to a token. */
+export interface Mismatch extends FailedClaim {
+  /** How many of the mapping's conditions the token met before this one. */
+  readonly metCount: number
+}
+
 /** Grants permissions to an issuer's tokens when their claims match the configured patterns. */
 export class ClaimMapping {
-  private readonly conditions: readonly (readonly [claim: string, ClaimTemplate])[]
+  private readonly conditions: readonly Condition[]
   private readonly listen: readonly ClaimTemplate[]
   /** The `listen` templates that spell out an account's prefix, such as `public-{user}--*`. */
   private readonly accountTemplates: readonly ClaimTemplate[]
@@ -57,9 +78,12 @@ export class ClaimMapping {
     this.accountClaim = account
     this.callerSettings = callerSettings
     this.accountTemplates = listen.filter(isReservedName).map(parseTemplate)
-    this.conditions = claims
-      .map(parseCondition)
-      .map(([claim, text]) => [claim, parseTemplate(text)])
+    this.conditions = claims.map(parseCondition).map(([claim, pattern]) => ({
+      claim,
+      pattern,
+      template: parseTemplate(pattern),
+      domain: parseDomainPattern(pattern),
+    }))
     this.listen = listen.map(parseTemplate)
     this.connect = connect.map(parseTemplate)
     this.hosts = hosts.map(parseTemplate)
@@ -73,6 +97,7 @@ export class ClaimMapping {
 
   /** Returns the permissions for these claims, or undefined if the claims do not match. */
   getPermissions(claims: Claims): Permissions | undefined {
+    if (this.matchesUnverifiedDomain(claims)) return undefined
     const matches = this.findMatches(claims).filter((values) => this.areValuesSafe(values))
     const expand = (templates: readonly ClaimTemplate[]): string[] => [
       ...new Set(
@@ -100,6 +125,35 @@ export class ClaimMapping {
     }
   }
 
+  /** Finds the claim to blame. Call it only if `getPermissions` returned undefined. */
+  explainMismatch(claims: Claims): Mismatch {
+    const { conditions, accountClaim } = this
+    const blame = (claim: string, expected: string, metCount = conditions.length): Mismatch => {
+      const values = getClaimValues(claims, claim)
+      return { claim, found: values.length > 1 ? values : values[0], expected, metCount }
+    }
+    for (const [index, { claim, pattern }] of conditions.entries()) {
+      const matches = this.findMatches(claims, conditions.slice(0, index + 1))
+      if (matches.length === 0) return blame(claim, pattern, index)
+      const safeMatches = matches.filter((values) => this.areValuesSafe(values))
+      if (safeMatches.length === 0)
+        return blame(claim, `${pattern}, with values that are valid in the permissions`, index)
+    }
+    const unverified = blame('email_verified', 'true, or no such claim and trust_email')
+    if (this.matchesUnverifiedDomain(claims)) return unverified
+    if (accountClaim !== '' && this.matchesUnverifiedEmail(claims)) return unverified
+    if (accountClaim !== '' && this.findUser(claims) === undefined) {
+      const users = getClaimValues(claims, accountClaim)
+      if (users.length !== 1 || users[0] === '') return blame(accountClaim, 'one username')
+      if (accountClaim === 'email' && !this.hasVerifiedEmail(claims)) return unverified
+      return blame(accountClaim, 'the verified email address; see email_claim and trust_email')
+    }
+    const source = conditions.find(({ template }) =>
+      template.names.some((name) => this.tenant.names.includes(name)),
+    )
+    return blame(source?.claim ?? 'sub', 'values that select one tenant')
+  }
+
   /** Returns the user name and account name, by which an operator can revoke the token. */
   getAccountAliases(claims: Claims): string[] {
     const user = this.findUser(claims)
@@ -119,32 +173,55 @@ export class ClaimMapping {
   }
 
   private matchesUnverifiedEmail(claims: Claims): boolean {
+    return this.conditions.some(({ claim }) => claim === 'email') && !this.hasVerifiedEmail(claims)
+  }
+
+  private matchesUnverifiedDomain(claims: Claims): boolean {
     return (
-      this.conditions.some(([claim]) => claim === 'email') &&
-      getVerifiedEmail(claims, { ...this.callerSettings, emailClaim: 'email' }) === undefined
+      this.conditions.some(({ claim, domain }) => claim === 'email' && domain !== undefined) &&
+      !this.hasVerifiedEmail(claims)
     )
   }
 
-  private findMatches(claims: Claims): readonly PlaceholderValues[] {
+  private hasVerifiedEmail(claims: Claims): boolean {
+    return getVerifiedEmail(claims, { ...this.callerSettings, emailClaim: 'email' }) !== undefined
+  }
+
+  private findMatches(claims: Claims, conditions = this.conditions): readonly PlaceholderValues[] {
     let matches: readonly PlaceholderValues[] = [new Map()]
-    for (const [claim, template] of this.conditions) {
-      const candidates = getClaimValues(claims, claim)
+    for (const condition of conditions) {
+      const candidates = getClaimValues(claims, condition.claim)
       matches = matches
         .flatMap((boundValues) =>
-          candidates.flatMap((text) => matchTemplate(template, text, boundValues) ?? []),
+          candidates.flatMap((text) => this.matchValue(condition, text, boundValues) ?? []),
         )
         .slice(0, CLAIM_MATCHES_MAX)
     }
     return matches
   }
 
+  private matchValue(
+    { claim, template, domain }: Condition,
+    text: string,
+    boundValues: PlaceholderValues,
+  ): PlaceholderValues | undefined {
+    if (domain !== undefined) return getEmailDomain(text) === domain ? boundValues : undefined
+    const values = matchTemplate(template, text, boundValues)
+    const isEmail = claim === 'email' || claim === this.callerSettings.emailClaim
+    if (values !== undefined || !isEmail) return values
+    // The domain of an address is case-insensitive (RFC 5321 §2.4).
+    return matchTemplate(template, text.replace(/@.*/s, lowercaseEmail), boundValues)
+  }
+
+  /** Whether the values that have been captured so far can be substituted into the permissions. */
   private areValuesSafe(values: PlaceholderValues): boolean {
-    const getValue = (name: string): string => values.get(name) ?? ''
+    return [...values].every(([name, value]) => this.isValueSafe(name, value))
+  }
+
+  private isValueSafe(name: string, value: string): boolean {
     return (
-      this.placeholderNames.every((name) => isUnambiguous(getValue(name), this.separators)) &&
-      this.hosts.every(({ names: placeholderNames }) =>
-        placeholderNames.every((name) => LABEL_PATTERN.test(getValue(name))),
-      )
+      (!this.placeholderNames.includes(name) || isUnambiguous(value, this.separators)) &&
+      (!this.hosts.some(({ names }) => names.includes(name)) || LABEL_PATTERN.test(value))
     )
   }
 }

@@ -44,6 +44,16 @@ export function lowercaseEmail(address: string): string {
   return address.replaceAll(/[A-Z]+/g, (letters) => letters.toLowerCase())
 }
 
+/** Returns `@example.com` for `*@example.com`, which covers that domain but not its subdomains. */
+export function parseDomainPattern(pattern: string): string | undefined {
+  return /^\*(@[^\s*@,.]+(?:\.[^\s*@,.]+)*)$/.exec(lowercaseEmail(pattern))?.[1]
+}
+
+/** Returns the lowercased address from its first `@`, so `a@b@example.com` matches no domain. */
+export function getEmailDomain(address: string): string {
+  return lowercaseEmail(address.slice(address.indexOf('@')))
+}
+
 function findClaim(claims: Claims, name: string): unknown {
   if (Object.hasOwn(claims, name)) return claims[name]
   for (let at = name.length - 2; at > 0; at--) {

@@ -75,7 +75,7 @@ function forbidden(error: string) {
 /** A failed authentication or authorization. */
 export interface Denied {
   readonly refused: RefusalReason
-  /** Details for the node's log. Never sent to the client. */
+  /** Details for the node's log. A client gets at most the claim's name. */
   readonly failed?: FailedClaim
   /** Identifies a third-party issuer's token that is correctly signed but has expired. */
   readonly expiredToken?: Revocable
@@ -89,6 +89,17 @@ export interface FailedClaim {
   /** The value that the node expected. */
   readonly expected: unknown
   readonly subject?: unknown
+}
+
+/**
+ * Returns the response for a denial, with the name of the failed claim if the error does not imply
+ * it. Only correctly signed tokens have a `subject`, so other clients learn nothing.
+ */
+export function toReplyWithClaim({ refused, failed }: Denied): LocalReply {
+  const reply = DENIALS[refused]
+  const isVague = ['unmapped-token', 'invalid-token', 'early-token'].includes(refused)
+  if (!isVague || failed?.subject === undefined) return reply
+  return { ...reply, json: { error: reply.error, claim: failed.claim } }
 }
 
 /** Builds the denial for a token whose tenant claim differs from `expected`. */

@@ -1,10 +1,12 @@
 import { withFileVariant, path } from '../config/schema/file-fields.ts'
+import { integer } from '../config/schema/number-fields.ts'
 import { type ConfigOf, type Diagnostic, items, list, section } from '../config/schema/section.ts'
-import { bearerToken, choice, text, url } from '../config/schema/text-fields.ts'
+import { bearerToken, choice, secret, text, url } from '../config/schema/text-fields.ts'
 import { parseHostPattern } from '../net/http/host-pattern.ts'
 import { checkCaFile } from '../net/tls/settings.ts'
 import { callerFields, validateCallerSettings } from './caller-settings.ts'
 import { fillTemplate, parseTemplate, validateTemplate } from './claim-template.ts'
+import { parseDomainPattern } from './claims.ts'
 import { validateAdminScope } from './admin-scopes.ts'
 
 const ISSUERS_MAX = 100
@@ -16,7 +18,8 @@ const mappingSection = section(
       isPairs: true,
       help:
         'Claims that a token must have, as in sub: system:serviceaccount:{ns}:{name}. A ' +
-        'placeholder captures part of the value, and a trailing * matches any suffix.',
+        'placeholder captures part of the value, and a trailing * matches any suffix. ' +
+        '*@example.com matches every address in that domain.',
     }),
     account: text({
       ifEmpty: 'deliberate',
@@ -94,6 +97,23 @@ const issuerSection = section(
         'Id of the public OAuth client that "piko login" uses. The node publishes it without ' +
         'authentication. Only read in upstream.auth, where one issuer can have it.',
     }),
+    ...withFileVariant(
+      'clientSecret',
+      secret({
+        ifEmpty: 'harmless',
+        help:
+          'Secret of the public OAuth client, which Google requires of desktop apps. The node ' +
+          "publishes it without authentication, so never use a web application's secret.",
+      }),
+    ),
+    callbackPort: integer({
+      default: 0,
+      min: 0,
+      max: 65_535,
+      help:
+        'Loopback port in the redirect URI of "piko login", for providers that require a ' +
+        'fixed one. With 0, the CLI picks a free port.',
+    }),
     scopes: list({
       ifEmpty: 'harmless',
       help:
@@ -134,6 +154,10 @@ const issuerSection = section(
       yield* validateCallerSettings(settings)
       if (settings.clientId === '' && settings.scopes.length > 0)
         yield { at: 'scopes', text: 'scopes needs client_id' }
+      if (settings.clientId === '' && settings.clientSecret.isSet)
+        yield { at: 'client_secret', text: 'client_secret needs client_id' }
+      if (settings.clientId === '' && settings.callbackPort !== 0)
+        yield { at: 'callback_port', text: 'callback_port needs client_id' }
       if (settings.clientId !== '' && !isDiscoverable(issuer))
         yield { at: 'client_id', text: 'client_id needs an issuer that is an https or http URL' }
       if (mappings.length === 0) yield 'missing mappings: its tokens would permit nothing'
@@ -206,6 +230,7 @@ function validateMappingTemplate(
     return `has {${unknownPlaceholder}}, which none of the claims has`
   const error = validateTemplate(template)
   if (error !== undefined) return error
+  if (at === 'claims' && template.names.length === 0 && parseDomainPattern(source)) return undefined
   const example = fillTemplate(template, new Map(placeholders.map((name) => [name, 'a'])))
   if (at === 'tenant') return /^[\w.-]*$/.test(example) ? undefined : 'is not the id of a tenant'
   if (at !== 'hosts') return example.slice(0, -1).includes('*') ? 'has * before its end' : undefined

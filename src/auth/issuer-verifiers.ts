@@ -131,8 +131,14 @@ export function createMappedGrantReader(settings: IssuerConfig): GrantReader {
         identity.aliases = [...new Set([...(identity.aliases ?? []), ...accountAliases])]
       return { ...identity, ...permissions, isMapped: true, callerSettings: settings }
     }
-    const expected = "claims matching one of the issuer's mappings"
-    return { refused: 'unmapped-token', failed: { claim: 'sub', found: claims['sub'], expected } }
+    // The mapping that came closest is most likely the one meant for this token.
+    const [closest] = mappings
+      .map((mapping) => mapping.explainMismatch(claims))
+      .toSorted((a, b) => b.metCount - a.metCount)
+    return {
+      refused: 'unmapped-token',
+      ...(closest && { failed: { ...closest, subject: claims['sub'] } }),
+    }
   }
 }
 

@@ -1,5 +1,5 @@
 import { BoundedMap } from '../std/bounded-map.ts'
-import { type AccountGrant, findOwnAccount } from './account.ts'
+import { type AccountGrant, findOwnAccount, toAccountName } from './account.ts'
 import { lowercaseEmail } from './claims.ts'
 import { formatKeyFingerprint } from './key-fingerprint.ts'
 import type { KeyLease } from './key-trust.ts'
@@ -36,6 +36,7 @@ interface RevocationPeriod {
 }
 
 const FORMATTED_FINGERPRINTS_MAX = 10_000
+const ACCOUNT_NAMES_MAX = 10_000
 
 /**
  * The tokens that operators have revoked. They are rejected, and connections opened with them are
@@ -53,6 +54,8 @@ export class RevokedTokens {
   )
   /** Caches `findOwnAccount`, which may hash the subject. */
   private readonly accounts = new WeakMap<Revocable, string | undefined>()
+  /** Caches `toAccountName`, because a session is a new object in every request. */
+  private readonly accountNames = new BoundedMap<string, string>(ACCOUNT_NAMES_MAX)
 
   set(key: string, period: RevocationPeriod): void {
     const caseVariants =
@@ -78,12 +81,12 @@ export class RevokedTokens {
     const { tokenId, subject, name, email, aliases = [], issuedAtMs = 0 } = grant
     const fingerprint = this.formatFingerprint(grant)
     // Tenants have no accounts.
-    const account = tenantId === '' ? this.findAccount(grant) : undefined
+    const accounts = tenantId === '' ? this.findAccounts(grant) : []
     const anyIssueTime = { nowMs, issuedAtMs: 0 }
     const findForTenant = (tenant: string): string | undefined => {
       let key = this.findActive({ claim: 'jti', value: tokenId, tenantId: tenant }, anyIssueTime)
       key ??= this.findActive({ claim: 'key', value: fingerprint, tenantId: tenant }, anyIssueTime)
-      for (const value of [subject, name, email, account, ...aliases]) {
+      for (const value of [subject, name, email, ...accounts, ...aliases]) {
         key ??= this.findActive({ claim: 'sub', value, tenantId: tenant }, { nowMs, issuedAtMs })
       }
       return key
@@ -91,10 +94,26 @@ export class RevokedTokens {
     return findForTenant('') ?? (tenantId === '' ? undefined : findForTenant(tenantId))
   }
 
-  private findAccount(grant: Revocable): string | undefined {
-    if (grant.listen === undefined) return undefined
-    if (!this.accounts.has(grant)) this.accounts.set(grant, findOwnAccount(grant))
-    return this.accounts.get(grant)
+  /**
+   * A token's permissions show its account. A caller without a token, such as a browser session,
+   * belongs to the accounts of its names.
+   */
+  private findAccounts(grant: Revocable): (string | undefined)[] {
+    const { listen, keyFingerprint, subject, name, email, aliases = [] } = grant
+    if (listen !== undefined) {
+      if (!this.accounts.has(grant)) this.accounts.set(grant, findOwnAccount(grant))
+      return [this.accounts.get(grant)]
+    }
+    if (keyFingerprint !== undefined) return []
+    return [subject, name, email, ...aliases].map((user) => user && this.getAccountName(user))
+  }
+
+  private getAccountName(user: string): string {
+    const cached = this.accountNames.get(user)
+    if (cached !== undefined) return cached
+    const account = toAccountName(user)
+    this.accountNames.set(user, account)
+    return account
   }
 
   private formatFingerprint({ keyFingerprint }: Revocable): string | undefined {

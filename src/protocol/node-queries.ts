@@ -18,6 +18,10 @@ export const LISTED_SHARES_MAX = 100
 export interface OidcClientInfo {
   readonly issuer: string
   readonly client_id: string
+  /** Not confidential: some providers require a secret even of public clients. */
+  readonly client_secret?: string | undefined
+  /** The port of the loopback redirect URI, if the provider requires a fixed one. */
+  readonly callback_port?: number | undefined
   readonly scopes: readonly string[]
   readonly audience: string
 }
@@ -79,6 +83,8 @@ const loginShape = shapeValidator({
 const oidcShape = shapeValidator({
   issuer: 'text',
   client_id: 'text',
+  client_secret: 'text?',
+  callback_port: 'integer?',
   scopes: 'list',
   audience: 'text',
 })

@@ -46,6 +46,8 @@ const NOT_PASTED = [
   'manage/configure.md: server.yaml:2:3:', // output
   'manage/identity-providers.md: {', // the campaign "keycloak" imports both
   'manage/identity-providers.md: {',
+  'manage/cli-login-providers.md: {', // the long-running test "cli-login" uses both
+  'manage/cli-login-providers.md: {',
   'manage/error-pages.md: <!doctype', // a template
   'manage/backup.md: pg_dump', // test/infrastructure restores dumps
   'manage/sizing.md: memory', // formulas

@@ -81,7 +81,8 @@ export async function startGuideNode(
       `--connect.url=http://127.0.0.1:${ports.upstream}`,
     )
   }
-  await node.waitForMessage('upstream connected', Object.keys(services).length)
+  const agentCount = Object.keys(services).length
+  if (agentCount > 0) await node.waitForMessage('upstream connected', agentCount)
   return { node, ports }
 }
 

@@ -6,6 +6,7 @@ import { UsageError, Flags, type CampaignCommand } from './command.ts'
 import { ENROLLMENT } from './enrollment/command.ts'
 import { EXPORT } from './export/command.ts'
 import { FUZZ } from './fuzz/command.ts'
+import { CLI_LOGIN } from './cli-login/command.ts'
 import { KEYCLOAK } from './keycloak/command.ts'
 import { OAUTH2_PROXY } from './oauth2-proxy/command.ts'
 import { PRESENCE } from './presence/command.ts'
@@ -30,6 +31,7 @@ const CAMPAIGNS = [
   EXPORT,
   FUZZ,
   KEYCLOAK,
+  CLI_LOGIN,
   OAUTH2_PROXY,
   PRESENCE,
   QUORUM_FAULTS,

@@ -148,9 +148,9 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'domain-matches-by-its-end',
-    file: 'src/server/access/rules/claim-conditions.ts',
-    search: "value.indexOf('@')",
-    replace: "value.lastIndexOf('@')",
+    file: 'src/auth/claims.ts',
+    search: "address.indexOf('@')",
+    replace: "address.lastIndexOf('@')",
     why: 'An address of another domain that ends in @example.com is admitted.',
     tests: ['src/server/access/caller.test.ts'],
   },

@@ -48,7 +48,9 @@ const loginCommand = definePlainCommand({
       default: 0,
       min: 0,
       max: 65_535,
-      help: 'Loopback port that the provider redirects the browser to. By default, a free one.',
+      help:
+        'Loopback port that the provider redirects the browser to. By default, the port ' +
+        'that the node names, or else a free one.',
     }),
     context: text({
       basic: true,

@@ -21,6 +21,7 @@ export interface Login {
 export interface ProviderSettings {
   readonly issuer: string
   readonly clientId: string
+  readonly clientSecret?: string | undefined
   readonly audience: string
 }
 
@@ -84,6 +85,7 @@ const asLogin = shapeValidator({
 const asSession = shapeValidator({
   issuer: 'text',
   clientId: 'text',
+  clientSecret: 'text?',
   audience: 'text',
   refreshToken: 'text',
   receivedAtMs: 'integer',

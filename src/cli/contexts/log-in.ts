@@ -10,7 +10,7 @@ import type { ProviderLoginOptions } from '../oidc/provider-login.ts'
 import { UsageError } from '../usage.ts'
 import type { Login } from './context-file.ts'
 import { toQueryTarget } from './query-target.ts'
-import { detectPort, verifyLogin } from './verify-login.ts'
+import { detectPort, servesQueries, verifyLogin } from './verify-login.ts'
 
 const STDIN_BYTES_MAX = 64 * 1024
 
@@ -20,22 +20,35 @@ type LoginFlags = ProviderLoginOptions['flags'] & { readonly tokenFile: string }
 export async function logIn(anonymous: Login, flags: LoginFlags, context: CommandContext) {
   const { url, tenantId } = anonymous
   const token = flags.tokenFile && (await readToken(flags.tokenFile, context))
-  const { kind, isOpen } = await detectPort(anonymous)
+  const hasQueries = await servesQueries(anonymous)
+  // A node counts the probes of `detectPort` as rejections, so they are only the fallback.
+  const port = hasQueries ? undefined : await detectPort(anonymous)
+  const kind = port?.kind ?? 'endpoint'
   const info = kind === 'endpoint' ? await queryLoginInfo(anonymous) : undefined
   let login: Login = { ...anonymous, token, proxyUrl: info && getProxyUrl(url, info) }
   // A tenant has its own keys, so the port's provider does not apply.
   if (token === '' && tenantId === '' && info?.oidc !== undefined) {
-    const { issuer, client_id: clientId, audience, scopes } = info.oidc
-    const options = { nodeUrl: url, provider: { issuer, clientId, audience }, scopes }
+    const { issuer, client_id: clientId, client_secret: clientSecret, audience, scopes } = info.oidc
+    const callbackPort = flags.callbackPort || (info.oidc.callback_port ?? 0)
+    const provider = { issuer, clientId, clientSecret, audience }
+    const options = { nodeUrl: url, provider, scopes, flags: { ...flags, callbackPort }, context }
     const { logInAtProvider } = await import('../oidc/provider-login.ts')
-    login = { ...login, ...(await logInAtProvider({ ...options, flags, context })) }
+    login = { ...login, ...(await logInAtProvider(options)) }
   } else if (flags.device) {
     throw new Error(`${url} offers no OpenID provider for this login; use --token-file instead`)
-  } else if (token === '' && !isOpen && process.stdin.isTTY) {
+  } else if (
+    token === '' &&
+    process.stdin.isTTY &&
+    !(port ?? (await detectPort(anonymous))).isOpen
+  ) {
     login = { ...login, token: await readToken('-', context) }
   }
-  const { isReadOnly } = await verifyLogin(login, kind)
-  return { login, kind, isOpen, isReadOnly, account: info && (await queryAccountName(login)) }
+  const { isReadOnly } = await verifyLogin(login, { kind, hasQueries })
+  const identity = info && (await fetchAccountInfo(toQueryTarget(login)))
+  const isOpen = port?.isOpen ?? identity?.authentication === false
+  // Prefer the account's name to the subject, which is often a provider's internal ID.
+  const account = parseAccountName(identity?.public_prefix ?? '') ?? identity?.subject
+  return { login, kind, isOpen, isReadOnly, account }
 }
 
 /** Reads a token from a file, or from standard input if `file` is `-`. */
@@ -73,12 +86,6 @@ async function queryLoginInfo(login: Login): Promise<LoginInfo | undefined> {
     if (errorCode(error) === 'not-piko') return undefined
     throw error
   })
-}
-
-/** Prefers the account's name to the subject, which is often a provider's internal id. */
-async function queryAccountName(login: Login): Promise<string | undefined> {
-  const account = await fetchAccountInfo(toQueryTarget(login))
-  return parseAccountName(account?.public_prefix ?? '') ?? account?.subject
 }
 
 function getProxyUrl(url: string, info: LoginInfo): string | undefined {

@@ -1,10 +1,16 @@
 import { lstatSync, mkdirSync, readlinkSync, realpathSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
+import { setTimeout as wait } from 'node:timers/promises'
 import type { Environment } from '../../config/read/expand-env.ts'
 import { writeAtomicallySync } from '../../files/atomic-write.ts'
+import { errorCode } from '../../std/errors.ts'
 import { StateDirLock } from '../state-dir-lock.ts'
 import { UsageError } from '../usage.ts'
 import { type ContextFile, getContextPath, readContexts } from './context-file.ts'
+
+const FILE_IN_USE_CODES = new Set(['EPERM', 'EACCES', 'EBUSY'])
+const REPLACE_ATTEMPTS_MAX = 100
+const REPLACE_RETRY_MS = 50
 
 /** Reads, changes and atomically replaces the file (mode 0600) under a lock. Returns the result. */
 export async function updateContexts(
@@ -22,10 +28,27 @@ export async function updateContexts(
   })
   try {
     const file = change(readContexts(env))
-    writeAtomicallySync(followSymlinks(path), `${JSON.stringify(file, undefined, 2)}\n`)
+    await replaceFile(followSymlinks(path), `${JSON.stringify(file, undefined, 2)}\n`)
     return file
   } finally {
     lock.release()
+  }
+}
+
+/**
+ * Windows cannot replace a file that another process has open. Readers take no lock, so wait for
+ * them: the content may hold the only copy of a rotated refresh token.
+ */
+async function replaceFile(path: string, content: string): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      writeAtomicallySync(path, content)
+      return
+    } catch (error) {
+      const isInUse = process.platform === 'win32' && FILE_IN_USE_CODES.has(errorCode(error) ?? '')
+      if (!isInUse || attempt === REPLACE_ATTEMPTS_MAX) throw error
+    }
+    await wait(REPLACE_RETRY_MS)
   }
 }
 

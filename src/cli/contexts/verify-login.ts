@@ -5,6 +5,7 @@ import { readText, sendRequest } from '../../net/outbound/http-request.ts'
 import { loadClientTls } from '../../net/tls/client-tls-files.ts'
 import { explainTlsFailure, isUnknownCa } from '../../net/tls/explain-failure.ts'
 import { withSectionPrefix } from '../../net/tls/tls-error.ts'
+import { ACCOUNT_PATH, LOGIN_PATH } from '../../protocol/node-queries.ts'
 import { TENANT_HEADER } from '../../protocol/piko-headers.ts'
 import { formatDuration } from '../../std/duration.ts'
 import { describeError, toError } from '../../std/errors.ts'
@@ -19,7 +20,13 @@ const SUMMARY_BYTES_MAX = 64 * 1024
  * The routes that verify a token. Without a WebSocket upgrade, the listener route registers
  * nothing. The other ports answer that route with their own name.
  */
-const ROUTES = { admin: 'status/cluster/nodes', endpoint: 'piko/v1/upstream/piko-login' }
+const ROUTES = { admin: '/status/cluster/nodes', endpoint: '/piko/v1/upstream/piko-login' }
+
+/** Whether the URL leads to an upstream port that serves the routes of node-queries.ts. */
+export async function servesQueries(anonymous: Login): Promise<boolean> {
+  const { status, isFromNode } = await probe(anonymous, 'endpoint', LOGIN_PATH)
+  return status === 200 && isFromNode
+}
 
 /** Detects which port the URL leads to, and whether it works without a token. */
 export async function detectPort(anonymous: Login): Promise<{ kind: LoginKind; isOpen: boolean }> {
@@ -30,8 +37,11 @@ export async function detectPort(anonymous: Login): Promise<{ kind: LoginKind; i
 }
 
 /** Rejects unless the port accepts the token. */
-export async function verifyLogin(login: Login, kind: LoginKind): Promise<{ isReadOnly: boolean }> {
-  const response = await probe(login, kind)
+export async function verifyLogin(
+  login: Login,
+  { kind, hasQueries }: { readonly kind: LoginKind; readonly hasQueries: boolean },
+): Promise<{ isReadOnly: boolean }> {
+  const response = await probe(login, kind, hasQueries ? ACCOUNT_PATH : ROUTES[kind])
   if (!isAccepted(response)) {
     throw new Error(
       `failed to log in to ${login.url}: ${response.message}${getHint(response, login, kind)}`,
@@ -45,7 +55,7 @@ const asSummary = shapeValidator({ may_write: 'boolean' })
 
 /** Returns false if the node does not say, as before 0.4.0. */
 async function deniesWrites(login: Login): Promise<boolean> {
-  const body = await get(login, 'admin', 'api/v1/cluster')
+  const body = await get(login, 'admin', '/api/v1/cluster')
     .then(async (response) => readText(response, SUMMARY_BYTES_MAX))
     .catch(() => '')
   return asSummary(tryParseJson(body))?.may_write === false
@@ -79,12 +89,12 @@ function getHint({ status }: DialError, { token, oidc }: Login, kind: LoginKind)
   return `; this URL needs a valid ${kind} token${tenantHint}`
 }
 
-async function probe(login: Login, kind: LoginKind): Promise<DialError> {
-  return readDialError(await get(login, kind, ROUTES[kind]))
+async function probe(login: Login, kind: LoginKind, route = ROUTES[kind]): Promise<DialError> {
+  return readDialError(await get(login, kind, route))
 }
 
 async function get(login: Login, kind: LoginKind, route: string): Promise<IncomingMessage> {
-  const url = new URL(`${login.url}/${route}`)
+  const url = new URL(`${login.url}${route}`)
   const tls = withSectionPrefix('tls', () => loadClientTls(login.tls))
   const headers = {
     ...(login.token !== '' && { authorization: `Bearer ${login.token}` }),

@@ -3,6 +3,7 @@ import { readMetadata } from '../../auth/issuer-metadata.ts'
 import { readDocument } from '../../auth/jwks-document.ts'
 import { createProviderFetch } from '../../auth/provider-fetch.ts'
 import { isSecureUrl } from '../../net/http/secure-url.ts'
+import { isObject, tryParseJson } from '../../std/shape.ts'
 import type { ProviderSettings } from '../contexts/context-file.ts'
 
 const DISCOVERY_TIMEOUT_MS = 5_000
@@ -15,6 +16,7 @@ const CLOCK_TOLERANCE_S = 86_400
 export async function discoverProvider({
   issuer,
   clientId,
+  clientSecret,
 }: ProviderSettings): Promise<openId.Configuration> {
   requireSecureUrl(issuer)
   const metadata = await readMetadata(issuer, async (url) =>
@@ -24,12 +26,27 @@ export async function discoverProvider({
     metadata as openId.ServerMetadata,
     clientId,
     { [openId.clockTolerance]: CLOCK_TOLERANCE_S },
-    openId.None(),
+    clientSecret ? openId.ClientSecretPost(clientSecret) : openId.None(),
   )
-  client[openId.customFetch] = createProviderFetch(REQUEST_TIMEOUT_MS)
+  client[openId.customFetch] = withStandardDeviceResponse(createProviderFetch(REQUEST_TIMEOUT_MS))
   // oxlint-disable-next-line typescript/no-deprecated -- HTTP is allowed only for localhost
   if (new URL(issuer).protocol === 'http:') openId.allowInsecureRequests(client)
   return client
+}
+
+/** Google calls the `verification_uri` of RFC 8628 §3.2 `verification_url`. */
+function withStandardDeviceResponse(send: openId.CustomFetch): openId.CustomFetch {
+  return async (url, options) => {
+    const response = await send(url, options)
+    const body = tryParseJson(await response.clone().text())
+    if (!response.ok || !isObject(body) || !('verification_url' in body)) return response
+    return Response.json({ verification_uri: body['verification_url'], ...body })
+  }
+}
+
+/** Whether the provider responded with one of these OAuth error codes. */
+export function isOAuthError(error: unknown, ...codes: readonly string[]): boolean {
+  return error instanceof openId.ResponseBodyError && codes.includes(error.error)
 }
 
 /** Returns the URL if it is https, or http on loopback. Throws otherwise. */

@@ -6,7 +6,12 @@ import { formatDuration } from '../../std/duration.ts'
 import type { CommandContext } from '../command.ts'
 import type { Login, ProviderSettings } from '../contexts/context-file.ts'
 import { getBrowserCommands, openBrowser } from './open-browser.ts'
-import { discoverProvider, getAudienceParameters, requireSecureUrl } from './provider-client.ts'
+import {
+  discoverProvider,
+  getAudienceParameters,
+  isOAuthError,
+  requireSecureUrl,
+} from './provider-client.ts'
 import { selectToken } from './select-token.ts'
 
 const LOGIN_TIMEOUT_MS = 600_000
@@ -52,17 +57,30 @@ async function authorize(options: ProviderLoginOptions): Promise<openId.TokenEnd
   context.warn(`Requesting a token for "${provider.audience}" from ${provider.issuer}.\n`)
   const client = await discoverProvider(provider)
   const hasBrowser = getBrowserCommands(context.env).length > 0
-  if (flags.device || (!hasBrowser && hasDeviceFlow(client))) return runDeviceFlow(client, options)
-  return (await runBrowserFlow(client, options)) ?? runDeviceFlow(client, options)
+  if (flags.device) return runDeviceFlow(client, options)
+  const hasFallback = hasDeviceFlow(client)
+  if (hasBrowser || !hasFallback) {
+    const response = await runBrowserFlow(client, options, hasFallback)
+    if (response !== undefined) return response
+  }
+  return runDeviceFlow(client, options).catch(async (error: unknown) => {
+    // A provider can offer the device flow, but not to this client, as Google does to desktop apps.
+    if (!isOAuthError(error, 'invalid_client', 'unauthorized_client')) throw error
+    context.warn('The provider does not allow the device flow for this client.\n')
+    const response = await runBrowserFlow(client, options, false)
+    if (response === undefined) throw error
+    return response
+  })
 }
 
 /**
  * Runs the authorization code flow with PKCE. Returns undefined if the browser fails to start and
- * the device flow is available instead.
+ * `hasFallback` is set.
  */
 async function runBrowserFlow(
   client: openId.Configuration,
   options: ProviderLoginOptions,
+  hasFallback: boolean,
 ): Promise<openId.TokenEndpointResponse | undefined> {
   const { provider, scopes, flags, context } = options
   const checks = {
@@ -77,16 +95,14 @@ async function runBrowserFlow(
       redirect_uri: redirect.uri,
       state: checks.expectedState,
       nonce: checks.expectedNonce,
-      code_challenge: await openId.calculatePKCECodeChallenge(checks.pkceCodeVerifier),
-      code_challenge_method: 'S256',
-      // Without consent, a provider may ignore offline_access (OIDC Core §11).
-      ...(scopes.includes('offline_access') && { prompt: 'consent' }),
+      ...(await buildPkceChallenge(checks.pkceCodeVerifier)),
+      ...(needsConsentPrompt(client, scopes) && { prompt: 'consent' }),
     })
     context.warn(`Log in with a browser on this machine:\n  ${requireSecureUrl(href)}\n`)
     const callbackUrl = await Promise.race([
       redirect.received,
       openBrowser(href, context.env).then(async (isOpened) =>
-        isOpened || !hasDeviceFlow(client) ? redirect.received : undefined,
+        isOpened || !hasFallback ? redirect.received : undefined,
       ),
     ])
     if (callbackUrl === undefined) {
@@ -98,6 +114,19 @@ async function runBrowserFlow(
   } finally {
     redirect.close()
   }
+}
+
+/**
+ * Without consent, a provider may ignore offline_access (OIDC Core §11). Entra ID, recognized by
+ * its metadata, needs no prompt, and would ask for an administrator if users may not consent.
+ */
+function needsConsentPrompt(client: openId.Configuration, scopes: readonly string[]): boolean {
+  return scopes.includes('offline_access') && !('cloud_instance_name' in client.serverMetadata())
+}
+
+async function buildPkceChallenge(verifier: string): Promise<Record<string, string>> {
+  const challenge = await openId.calculatePKCECodeChallenge(verifier)
+  return { code_challenge: challenge, code_challenge_method: 'S256' }
 }
 
 interface LoopbackRedirect {
@@ -146,10 +175,29 @@ async function runDeviceFlow(
   const { provider, context } = options
   if (!hasDeviceFlow(client))
     throw new Error('the provider does not support the device flow; omit --device')
-  const device = await openId.initiateDeviceAuthorization(client, getRequestParameters(options))
+  const { device, proof } = await requestDeviceCode(client, getRequestParameters(options))
   const url = requireSecureUrl(device.verification_uri_complete ?? device.verification_uri)
   context.warn(`Log in on any device, with the code ${device.user_code}:\n  ${url}\n`)
-  return openId.pollDeviceAuthorizationGrant(client, device, getAudienceParameters(provider))
+  return openId.pollDeviceAuthorizationGrant(client, device, {
+    ...getAudienceParameters(provider),
+    ...proof,
+  })
+}
+
+/** RFC 8628 has no PKCE, so it is added only if the provider insists, as Keycloak can. */
+async function requestDeviceCode(
+  client: openId.Configuration,
+  parameters: Record<string, string>,
+): Promise<{ device: openId.DeviceAuthorizationResponse; proof?: Record<string, string> }> {
+  try {
+    return { device: await openId.initiateDeviceAuthorization(client, parameters) }
+  } catch (error) {
+    if (!isOAuthError(error, 'invalid_request')) throw error
+  }
+  const verifier = openId.randomPKCECodeVerifier()
+  const challenge = await buildPkceChallenge(verifier)
+  const device = await openId.initiateDeviceAuthorization(client, { ...parameters, ...challenge })
+  return { device, proof: { code_verifier: verifier } }
 }
 
 function hasDeviceFlow(client: openId.Configuration): boolean {

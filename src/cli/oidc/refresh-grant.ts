@@ -1,7 +1,7 @@
-import { refreshTokenGrant, ResponseBodyError } from 'openid-client'
+import { refreshTokenGrant } from 'openid-client'
 import { toProviderFailure } from '../../auth/provider-failure.ts'
 import type { ProviderSession } from '../contexts/context-file.ts'
-import { discoverProvider, getAudienceParameters } from './provider-client.ts'
+import { discoverProvider, getAudienceParameters, isOAuthError } from './provider-client.ts'
 import { selectToken } from './select-token.ts'
 
 export interface RefreshResult {
@@ -10,7 +10,7 @@ export interface RefreshResult {
   readonly error?: Error
 }
 
-/** Redeems the refresh token. Only `invalid_grant` (RFC 6749 §5.2) removes it from the session. */
+/** Redeems the refresh token. Removes it from the session only if a retry cannot succeed. */
 export async function redeemRefreshToken(session: ProviderSession): Promise<RefreshResult> {
   try {
     const client = await discoverProvider(session)
@@ -21,9 +21,16 @@ export async function redeemRefreshToken(session: ProviderSession): Promise<Refr
     if (selected instanceof Error) return { changes: { oidc }, error: selected }
     return { changes: { token: selected.token, oidc: { ...oidc, ...selected.times } } }
   } catch (error) {
-    if (error instanceof ResponseBodyError && error.error === 'invalid_grant')
+    if (needsNewLogin(error, session))
       return { changes: { oidc: { ...session, refreshToken: '' } } }
     const { reason } = toProviderFailure(error)
     return { changes: { oidc: session }, error: new Error(`${session.issuer}: ${reason}`) }
   }
+}
+
+function needsNewLogin(error: unknown, { clientSecret }: ProviderSession): boolean {
+  // An ended session is `invalid_grant` in RFC 6749 §5.2, but `invalid_request` at Dex.
+  if (isOAuthError(error, 'invalid_grant', 'invalid_request')) return true
+  // Only a login fetches a rotated client secret from the node.
+  return clientSecret !== undefined && isOAuthError(error, 'invalid_client')
 }

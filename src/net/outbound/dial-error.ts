@@ -2,7 +2,7 @@ import type { IncomingMessage } from 'node:http'
 import { readServerError, type ServerError } from '../../protocol/error-strings.ts'
 import { NODE_HEADER, PORT_HEADER } from '../../protocol/piko-headers.ts'
 import { CodedError } from '../../std/errors.ts'
-import { tryParseJson } from '../../std/shape.ts'
+import { shapeValidator, tryParseJson } from '../../std/shape.ts'
 
 /**
  * Why a dial failed:
@@ -50,6 +50,8 @@ export class DialError extends CodedError<DialErrorCode> {
 /** Error bodies are short JSON objects, so reading stops after this many bytes. */
 const ERROR_BODY_BYTES_MAX = 4_096
 
+const asClaimError = shapeValidator({ claim: 'text' })
+
 /**
  * Converts an error response to a DialError with the server's message, such as
  * `401: invalid token`. Also closes the socket, because node:http would release a reusable one and
@@ -74,8 +76,10 @@ export async function readDialError(response: IncomingMessage): Promise<DialErro
   const error = readServerError(parsedBody)
   // Quote the `error` string as it is, because the manual lists errors under these strings.
   const text = error && (parsedBody as { readonly error: string }).error
+  const claim = asClaimError(parsedBody)?.claim
+  const note = claim && /^[ -~]{1,200}$/.test(claim) ? ` (failed claim: ${claim})` : ''
   const details = { status, isFromNode, isFromProxyPort: isProxyPortResponse(response), error }
-  return new DialError('status', `${status}: ${text ?? response.statusMessage}`, details)
+  return new DialError('status', `${status}: ${text ?? response.statusMessage}${note}`, details)
 }
 
 export function isProxyPortResponse({ headers }: IncomingMessage): boolean {

@@ -95,7 +95,7 @@ function realmOf(password: string, secret: string): object {
 }
 
 /** With a database in memory. Resolves with its origin. */
-async function startKeycloak(script: string, password: string): Promise<string> {
+export async function startKeycloak(script: string, password: string): Promise<string> {
   const { http } = await freePorts('http')
   const admin = { KC_BOOTSTRAP_ADMIN_USERNAME: 'admin', KC_BOOTSTRAP_ADMIN_PASSWORD: password }
   const args = ['start-dev', '--db=dev-mem', '--http-host=127.0.0.1', `--http-port=${http}`]
@@ -119,7 +119,7 @@ async function startKeycloak(script: string, password: string): Promise<string> 
   return `http://127.0.0.1:${http}`
 }
 
-async function createRealm(origin: string, password: string, realm: object): Promise<void> {
+export async function createRealm(origin: string, password: string, realm: object): Promise<void> {
   const login = { grant_type: 'password', client_id: 'admin-cli', username: 'admin', password }
   const token = await tokensAt(`${origin}/realms/master`, login)
   const response = await fetch(`${origin}/admin/realms`, {

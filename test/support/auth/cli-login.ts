@@ -1,9 +1,6 @@
-import { readFileSync, writeFileSync } from 'node:fs'
-import { getContextPath } from '../../../src/cli/contexts/context-file.ts'
-import { getEndpointLogin } from '../../../src/cli/contexts/endpoint-login.ts'
+import { createCliUser } from './cli-user.ts'
 import { OpenIdProvider } from './openid-provider.ts'
 import { startServer } from '../piko/piko.ts'
-import { runPiko } from '../piko/run-piko.ts'
 import { makeStateDir } from '../piko/state-directory.ts'
 
 const renderForm = (context, form) => {
@@ -57,46 +54,11 @@ export async function startCliLogin({ audience = 'https://piko.test' } = {}) {
     }),
   )
   const url = `http://127.0.0.1:${node.addresses.upstream.port}`
-  const env = { XDG_CONFIG_HOME: makeStateDir() }
-  const path = getContextPath(env)
-  const readFile = () => JSON.parse(readFileSync(path, 'utf8'))
   const approve = async (link) => fetch(await provider.logIn(link, 'alice'))
   const user = {
     provider,
     node,
-    url,
-    env,
-    /** Runs `piko login`, and calls `visit` with each URL that it asks the user to open. */
-    logIn: async ({ visit = approve, flags = [], browser = 'true' } = {}) => {
-      let stderr = ''
-      const visits = []
-      const warn = (text) => {
-        stderr += text
-        const link = /^ {2}(http\S+)/m.exec(text)?.[1]
-        if (link) visits.push(visit(link))
-      }
-      const end = await runPiko(['login', url, ...flags], {
-        env: { ...env, BROWSER: browser },
-        warn,
-      })
-      await Promise.all(visits)
-      return { ...end, stderr }
-    },
-    /** Opens the saved login as a new command would. */
-    openLogin: () =>
-      getEndpointLogin({
-        config: { connect: { tls: {} } },
-        context: { env },
-        source: { valueSources: new Map() },
-      }),
-    readLogin: () => readFile().contexts[0].endpoint,
-    /** Makes the saved token look older to the CLI. */
-    ageToken: (minutes: number) => {
-      const file = readFile()
-      for (const key of ['receivedAtMs', 'expiresAtMs'])
-        file.contexts[0].endpoint.oidc[key] -= minutes * 60_000
-      writeFileSync(path, JSON.stringify(file))
-    },
+    ...createCliUser(url, makeStateDir(), approve),
     countTokenRequests: () => provider.asked.filter((asked) => asked === '/token').length,
     /** Refreshes the login once, to a token with this lifetime. */
     expireTokenIn: async (seconds: number) => {

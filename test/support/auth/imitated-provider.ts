@@ -34,6 +34,31 @@ export interface ProviderQuirks {
   readonly accessToken?: (occasion: Occasion) => Claims
   /** Claims besides `sub`, or an error status. */
   readonly userinfo?: (occasion: Occasion) => Claims | number
+  /** Returns the OAuth error code for a request to `/authorize`, `/device` or `/token`, if any. */
+  readonly refuse?: (path: string, parameters: URLSearchParams) => string | undefined
+  /** The name of `verification_uri` in the device response. */
+  readonly verificationField?: string
+  /** Whether it issues refresh tokens without the scope `offline_access`. */
+  readonly isAlwaysOffline?: boolean
+}
+
+/** Google, by its guides to OpenID Connect, desktop apps and limited-input devices. */
+export function imitateGoogle(clientType: 'desktop' | 'tv'): ProviderQuirks {
+  return {
+    path: '',
+    verificationField: 'verification_url',
+    isAlwaysOffline: true,
+    idToken: ({ account: { upn } }) => ({
+      email: upn,
+      email_verified: true,
+      hd: upn.split('@')[1],
+    }),
+    refuse: (path, parameters) => {
+      if (parameters.get('scope')?.includes('offline_access')) return 'invalid_scope'
+      if (path === '/token') return parameters.has('client_secret') ? undefined : 'invalid_request'
+      return (path === '/device') === (clientType === 'tv') ? undefined : 'invalid_client'
+    },
+  }
 }
 
 export const TENANT_ID = 'aaaabbbb-0000-cccc-1111-dddd2222eeee'
@@ -45,6 +70,9 @@ const OVERAGE = 200
  */
 export const ENTRA: ProviderQuirks = {
   path: `/${TENANT_ID}/v2.0`,
+  metadata: () => ({ cloud_instance_name: 'microsoftonline.com' }),
+  // In this tenant, only administrators may consent.
+  refuse: (_path, query) => (query.get('prompt') === 'consent' ? 'access_denied' : undefined),
   idToken: (occasion) => ({ ...entraClaims(occasion), email: occasion.account.upn }),
   accessToken: (occasion) => ({ ...entraClaims(occasion), scp: occasion.scopes.join(' ') }),
   userinfo: ({ account }) => ({ name: 'A Name', email: account.upn }),
@@ -124,6 +152,7 @@ export class ImitatedProvider {
     const server = createServer((request, response) => {
       void provider.respond(request).then((result) => {
         if (typeof result === 'number') return response.writeHead(result).end()
+        if ('error' in result) response.statusCode = 400
         return response.setHeader('content-type', 'application/json').end(JSON.stringify(result))
       })
     }).listen(0, '127.0.0.1')
@@ -139,6 +168,7 @@ export class ImitatedProvider {
       issuer: provider.issuer,
       authorization_endpoint: `${origin}/authorize`,
       token_endpoint: `${origin}/token`,
+      device_authorization_endpoint: `${origin}/device`,
       userinfo_endpoint: `${origin}/userinfo`,
       jwks_uri: `${origin}/keys`,
       claims_supported: ['sub', 'auth_time'],
@@ -154,7 +184,11 @@ export class ImitatedProvider {
     const query = new URL(authorizationUrl).searchParams
     const code = randomUUID()
     this.logins.set(code, { user, query })
-    const back = new URLSearchParams({ code, state: query.get('state') })
+    const error = this.quirks.refuse?.('/authorize', query)
+    const back = new URLSearchParams({
+      ...(error ? { error } : { code }),
+      state: query.get('state'),
+    })
     return new URL(`${query.get('redirect_uri')}?${back.toString()}`)
   }
 
@@ -172,8 +206,13 @@ export class ImitatedProvider {
     this.asked.push(request.url)
     if (request.url === this.metadataPath) return this.metadata
     if (request.url === '/keys') return { keys: [publicJwk(signingKey(), { kid: 'a', x5t: 'a' })] }
-    if (request.url === '/token')
-      return this.tokens(new URLSearchParams(await text(request)).get('code'))
+    if (request.url === '/token' || request.url === '/device') {
+      const form = new URLSearchParams(await text(request))
+      const error = this.quirks.refuse?.(request.url, form)
+      if (error !== undefined) return { error }
+      if (request.url === '/device') return this.approveDevice(form)
+      return this.tokens(form.get('code') ?? form.get('device_code') ?? form.get('refresh_token'))
+    }
     if (request.url !== '/userinfo') return 404
     const { user, query } = this.logins.get(request.headers.authorization.replace('Bearer ', ''))
     const claims = this.quirks.userinfo?.(this.occasion(user, query.get('scope'))) ?? {}
@@ -182,19 +221,35 @@ export class ImitatedProvider {
       : { sub: this.subjectOf(user, query.get('client_id')), ...claims }
   }
 
+  /** Issues a device code that Alice has already approved. */
+  private approveDevice(query: URLSearchParams): Claims {
+    const code = randomUUID()
+    this.logins.set(code, { user: 'alice', query })
+    const link = { [this.quirks.verificationField ?? 'verification_uri']: `${this.origin}/verify` }
+    return { ...link, device_code: code, user_code: 'ABCD', expires_in: 900, interval: 0.01 }
+  }
+
   private async tokens(code: string): Promise<Claims> {
     const { user, query } = this.logins.get(code)
     const isAsked = query.get('prompt') === 'login' && !this.ignoresPrompt
     const idToken = await this.sign({
       sub: this.subjectOf(user, query.get('client_id')),
       aud: query.get('client_id'),
-      nonce: query.get('nonce'),
+      nonce: query.get('nonce') ?? undefined,
+      jti: randomUUID(),
       ...(query.has('max_age') && {
         auth_time: secondsFromNow(this.aheadS - (isAsked ? 0 : this.sessionAgeS)),
       }),
       ...this.quirks.idToken?.(this.occasion(user, query.get('scope'))),
     })
-    return { token_type: 'bearer', access_token: code, expires_in: 3_600, id_token: idToken }
+    const isOffline = this.quirks.isAlwaysOffline ?? query.get('scope').includes('offline_access')
+    return {
+      token_type: 'bearer',
+      access_token: code,
+      expires_in: 3_600,
+      id_token: idToken,
+      ...(isOffline && { refresh_token: code }),
+    }
   }
 
   private occasion(user: string, scope: string): Occasion {

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { expect, test } from 'vitest'
 import { parse } from 'yaml'
+import { toAccountName } from '../../../src/auth/account.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { guideBlocks } from '../../support/pages/guide-blocks.ts'
 import {
@@ -83,6 +84,17 @@ test('Entra: revoking a username invalidates both sessions and access tokens, al
   expect((await visitor.request(scene.url('grafana'), {})).status).toBe(401)
   expect(await call(token)).toEqual([401])
   expect((await visitor.logIn(scene.url('grafana'), 'alice')).status).toBe(200)
+})
+
+test("Entra: revoking an account name ends only its user's sessions", async () => {
+  const { scene, node } = await start('Microsoft Entra ID', ENTRA)
+  const [alice, bob] = [new Visitor(scene), new Visitor(scene)]
+  expect((await alice.logIn(scene.url('wiki'), 'alice')).status).toBe(200)
+  await bob.logIn(scene.url('wiki'), 'bob')
+  const sub = toAccountName('alice@example.com')
+  await new ApiClient(node).call('revokeTokens', { body: { sub } })
+  expect((await alice.request(scene.url('wiki'), {})).status).toBe(401)
+  expect((await bob.request(scene.url('wiki'), {})).status).toBe(200)
 })
 
 test('AD FS: groups grant access, including a single group, although userinfo rejects the token', async () => {

@@ -1,4 +1,4 @@
-import { lowercaseEmail } from '../../../auth/claims.ts'
+import { getEmailDomain, lowercaseEmail, parseDomainPattern } from '../../../auth/claims.ts'
 import { type Caller, getCallerValues } from '../caller.ts'
 
 /** A claim that a rule requires. */
@@ -14,11 +14,6 @@ export interface ClaimCondition {
  * followed by a space.
  */
 const CLAIM_PAIR = /^(.+?): (.+)$/s
-
-/**
- * Matches `*@example.com`, which accepts every address in that domain but not in its subdomains.
- */
-const DOMAIN_PATTERN = /^\*(@[^\s*@,.]+(?:\.[^\s*@,.]+)*)$/
 
 /** Matches an unescaped asterisk. */
 const WILDCARD = /(?<!\\)\*/
@@ -68,7 +63,7 @@ export function validateClaimPair(pair: string): string | undefined {
   if (YAML_SYNTAX.test(pair)) {
     return "write a claim without brackets or quotes, once for each value: --claims 'groups: ops'"
   }
-  if (DOMAIN_PATTERN.test(value)) return undefined
+  if (parseDomainPattern(value) !== undefined) return undefined
   if (WILDCARD.test(value)) {
     return `${name}: the only pattern is *@example.com; write \\* if the claim has an asterisk`
   }
@@ -78,13 +73,9 @@ export function validateClaimPair(pair: string): string | undefined {
 
 function buildCondition(name: string, values: readonly string[]): ClaimCondition {
   const normalize = name === 'email' ? lowercaseEmail : (value: string): string => value
-  const domains = new Set(
-    values.flatMap((value) => DOMAIN_PATTERN.exec(lowercaseEmail(value))?.[1] ?? []),
-  )
+  const domains = new Set(values.flatMap((value) => parseDomainPattern(value) ?? []))
   const exactValues = new Set(values.map((value) => normalize(value.replaceAll('\\*', '*'))))
-  // Split at the first @, so that a value such as a@b@example.com matches no domain.
-  const getDomain = (value: string): string => lowercaseEmail(value.slice(value.indexOf('@')))
   const accepts = (value: string): boolean =>
-    exactValues.has(normalize(value)) || (domains.size > 0 && domains.has(getDomain(value)))
+    exactValues.has(normalize(value)) || (domains.size > 0 && domains.has(getEmailDomain(value)))
   return { name, values, accepts }
 }

@@ -86,7 +86,7 @@ const request = object(
         text(
           'The subject (`sub` claim), email address or name of a user. All tokens and sessions ' +
             'issued to that user so far are revoked. An account name revokes the tokens of ' +
-            'that account.',
+            "that account, and its user's sessions.",
           {
             maxLength: 255,
           },

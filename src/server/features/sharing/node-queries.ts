@@ -1,6 +1,6 @@
 import { getAccountPrefixes } from '../../../auth/account.ts'
 import { findCredentials } from '../../../auth/credentials.ts'
-import { DENIALS, denyEndpoint } from '../../../auth/denial.ts'
+import { DENIALS, denyEndpoint, toReplyWithClaim } from '../../../auth/denial.ts'
 import { allowsEndpoint } from '../../../auth/grant.ts'
 import type { Identity } from '../../../auth/port-gate.ts'
 import type { LocalRequest } from '../../../net/edge/local-request.ts'
@@ -53,9 +53,9 @@ export class NodeQueries implements QueryRoutes {
     const identity = await upstreamGate.admit(credentials)
     if ('refused' in identity) {
       // Revocation takes precedence over expiry, because the CLI would refresh an expired token.
-      const { expiredToken, refused } = identity
+      const { expiredToken } = identity
       const isRevoked = expiredToken && revokedTokens.has(expiredToken, credentials.tenantId)
-      return DENIALS[isRevoked ? 'revoked-token' : refused]
+      return isRevoked ? DENIALS['revoked-token'] : toReplyWithClaim(identity)
     }
     const segment = ENDPOINT_STATUS_ROUTE.exec(path)?.[1]
     if (segment === undefined) return toReply(this.getAccountInfo(identity))
@@ -73,6 +73,8 @@ export class NodeQueries implements QueryRoutes {
     const oidc = provider && {
       issuer: provider.issuer,
       client_id: provider.clientId,
+      client_secret: provider.clientSecret.reveal() || undefined,
+      callback_port: provider.callbackPort || undefined,
       scopes: provider.scopes.length > 0 ? provider.scopes : DEFAULT_SCOPES,
       audience: provider.audience,
     }

@@ -49,7 +49,13 @@ const mappingSchema = object(
 )
 
 const issuerSchema = object('TenantIssuer', 'An issuer of workload tokens.', {
-  ...settingsToSchemas(issuerSection, ['token', 'client_id', 'scopes']),
+  ...settingsToSchemas(issuerSection, [
+    'token',
+    'client_id',
+    'client_secret',
+    'callback_port',
+    'scopes',
+  ]),
   jwks_url: optional(
     mayBeEmpty(text("The issuer's JWKS URL, used instead of OIDC discovery.", HTTP_URL)),
   ),
