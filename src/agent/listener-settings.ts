@@ -4,7 +4,7 @@ import { withFileVariant } from '../config/schema/file-fields.ts'
 import { duration, flag, integer } from '../config/schema/number-fields.ts'
 import { type Diagnostic, list, section } from '../config/schema/section.ts'
 import { CLAIMED_HOSTS_MAX } from '../protocol/claimed-hosts.ts'
-import { choice, keyword, secret, text } from '../config/schema/text-fields.ts'
+import { choice, keyword, sharedSecret, text } from '../config/schema/text-fields.ts'
 import { AGENT_TIMEOUT_MS } from '../http1/response-timeout.ts'
 import { accessLogSection, connectionLogSection } from '../log/access-log-settings.ts'
 import { labelList } from '../net/label-settings.ts'
@@ -140,8 +140,7 @@ export const listenerFields = {
   ...rewriteFields,
   ...withFileVariant(
     'password',
-    secret({
-      ifEmpty: 'deliberate',
+    sharedSecret({
       help:
         'Password that clients must send with HTTP Basic authentication, under any user name. ' +
         'Cross-origin pages must use their own host name as the user name. ' +

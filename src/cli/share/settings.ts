@@ -2,7 +2,7 @@ import { agentHttpConfig } from '../../agent/settings.ts'
 import { withFileVariant } from '../../config/schema/file-fields.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'
-import { address, choice, secret, text } from '../../config/schema/text-fields.ts'
+import { address, choice, sharedSecret, text } from '../../config/schema/text-fields.ts'
 import { LOG_LEVELS } from '../../log/logger.ts'
 import { isLoopback } from '../../std/host-port.ts'
 import { isShareName } from './share-name.ts'
@@ -44,7 +44,7 @@ export const httpShareFlags = section({
   ...tcpShareFlags.fields,
   ...withFileVariant(
     'password',
-    secret({
+    sharedSecret({
       ...password.options,
       ifEmpty: 'refused',
       help: 'Require a password. Without a value, one is generated and printed.',

@@ -133,7 +133,8 @@ export function loadCommand<Root extends Section, Flags extends Section>(
   const configFlagResolution = resolveSection(configFlags, flags, {})
   const { path, expandEnv } = configFlagResolution.config.config
   const file = path === '' ? undefined : path
-  const flagResolution = resolveSection(flagSection, flags, {})
+  const { onWarning = () => {} } = sources
+  const flagResolution = resolveSection(flagSection, flags, { onWarning })
   const selectedRoot = selectRoot?.(flagResolution.config) ?? root
   const resolution = resolveSection(selectedRoot, flags, { ...sources, file, expandEnv })
   const allProblems = [
