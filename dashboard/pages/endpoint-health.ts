@@ -17,6 +17,7 @@ export function assessEndpoint(
   health: EndpointHealthDocument | undefined,
   nowMs: number,
 ): HealthStatus {
+  if (health?.stopped_share) return { tone: 'idle', text: 'Stopped' }
   const { failing, errors = 0, outcomes, last_error: error } = health ?? {}
   const successes = outcomes?.['succeeded'] ?? 0
   if (error !== undefined) {

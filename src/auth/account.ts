@@ -5,6 +5,9 @@ import type { Grant } from './grant.ts'
 /** An account has no `--` and no `-` at either end, so no prefix begins with another one. */
 const ACCOUNT_PATTERN = /^(?:public|private)-[a-z\d]+(?:-[a-z\d]+)*--\*$/
 
+/** The prefix of shares on a node without authentication, which has no accounts. */
+export const ANONYMOUS_PREFIX = 'local--'
+
 /** Leaves 21 characters of a DNS label for the name after `private-<account>--`. */
 const ACCOUNT_LENGTH_MAX = 32
 /** 82 bits in base 36, so nobody can search for a user name that maps to another's account. */

@@ -62,7 +62,7 @@ export interface Health {
 }
 
 export function formatHealth({ health }: Health): string | undefined {
-  if (health === undefined) return undefined
+  if (health === undefined || health.stopped_share === true) return undefined
   if (health.failing) return 'failing'
   // Denied requests say nothing about the service.
   return health.outcomes?.['succeeded'] === undefined ? undefined : 'ok'

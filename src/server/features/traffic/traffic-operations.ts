@@ -68,6 +68,9 @@ const healthSchema = object('EndpointHealth', "An endpoint's health in the last 
     'True if the last three requests were errors, or if the last one was and errors are at ' +
       'least as frequent as successes. Denied, rate-limited and cancelled requests are ignored.',
   ),
+  stopped_share: optional(
+    flag('True for an offline share of `piko http` or `piko tcp`, which is never `failing`.'),
+  ),
   last_error: optional(
     object('EndpointError', 'The most recent error.', {
       time: time('When the request ended.'),

@@ -38,6 +38,7 @@ function startNode() {
   table.addNode('n2', '10.0.0.2:8003', 0)
   const view = new TrafficView({
     table,
+    config: { sharing: { enabled: false } },
     calls: calls.from('n1'),
     retryBudget: {
       get sentCount() {
@@ -172,4 +173,21 @@ test('TrafficView: lists a node that does not respond as missing', async () => {
   expect(await view.read({ tenant: '' })).toMatchObject({ missing_nodes: missing })
   expect(await view.read({ tenant: '', node: 'n2' })).toMatchObject({ missing_nodes: missing })
   expect(await view.read({ tenant: '', node: 'n1' })).toMatchObject({ missing_nodes: [] })
+})
+
+test.each([
+  [true, ['shop']],
+  [false, ['public-ann--web', 'shop']],
+])('TrafficView: with sharing %s, the failing offline endpoints are %j', async (enabled, ids) => {
+  const { view, telemetry } = startNode()
+  view.reload({ sharing: { enabled } })
+  for (const id of ['public-ann--web', 'local--web', 'shop']) request(telemetry, id, 'timeout')
+  vi.advanceTimersByTime(STEP_MS + 1_000)
+  const { health } = await view.readByEndpoint({ canReadPrivate: true })
+  for (const endpoints of [
+    health.filter(({ failing }) => failing),
+    health.filter((endpoint) => !endpoint.stopped_share),
+    (await view.read({ tenant: '' })).failing,
+  ])
+    expect(endpoints.map((endpoint) => endpoint.endpoint_id).toSorted()).toEqual(ids)
 })

@@ -1,3 +1,4 @@
+import { ANONYMOUS_PREFIX, isReservedName } from '../../../auth/account.ts'
 import { type RouteKey, asRouteKey } from '../../../cluster/route-key.ts'
 import { defineCall, parseTextBody, parseNoBody, createCallHandler } from '../../rpc/call.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
@@ -78,7 +79,10 @@ const ENDPOINTS_MAX = 1_000
  */
 const SAMPLE_DELAY_MS = 100
 
-type TrafficViewOptions = Pick<NodeServices, 'table' | 'calls' | 'retryBudget' | 'limits'>
+type TrafficViewOptions = Pick<
+  NodeServices,
+  'table' | 'calls' | 'retryBudget' | 'limits' | 'config'
+>
 
 /** Serves the traffic API by merging the counts of all nodes. */
 export class TrafficView implements TrafficReader {
@@ -88,7 +92,10 @@ export class TrafficView implements TrafficReader {
       (routeKey) => this.watcher.getHistory(routeKey)?.getSteps() ?? [],
     ),
     createCallHandler(FAILING_ENDPOINTS_CALL, () =>
-      findTopFailing(this.watcher.reportLastMinute(), FAILING_ENDPOINTS_MAX),
+      findTopFailing(
+        this.watcher.reportLastMinute().filter(({ routeKey }) => !this.isStoppedShare(routeKey)),
+        FAILING_ENDPOINTS_MAX,
+      ),
     ),
     createCallHandler(LAST_MINUTE_CALL, () => findBusiest(this.watcher.reportLastMinute())),
     createCallHandler(HEALTH_CALL, ({ routeKey, firstStep }) =>
@@ -101,13 +108,19 @@ export class TrafficView implements TrafficReader {
   ]
   readonly watcher: TrafficRecorder
   private readonly options: TrafficViewOptions
+  private isSharingEnabled: boolean
   private lastSample = { retries: 0, limited: 0 }
   private timer: NodeJS.Timeout | undefined
 
   constructor(options: TrafficViewOptions) {
     this.options = options
+    this.isSharingEnabled = options.config.sharing.enabled
     this.watcher = new TrafficRecorder(options.table)
     this.scheduleSample()
+  }
+
+  reload({ sharing }: NodeServices['config']): void {
+    this.isSharingEnabled = sharing.enabled
   }
 
   close(): void {
@@ -171,9 +184,20 @@ export class TrafficView implements TrafficReader {
   ): Promise<EndpointHealthDocument[]> {
     const query = { routeKey, firstStep: getWindow().firstStep }
     const { results } = await gather(this.options.calls, nodeIds, HEALTH_CALL, query)
-    return mergeHealthReports(results.flat()).map((report) =>
-      toHealthDocument(report, canReadPrivate),
-    )
+    return mergeHealthReports(results.flat()).map((report) => {
+      const health = toHealthDocument(report, canReadPrivate)
+      if (!this.isStoppedShare(report.routeKey)) return health
+      return Object.assign(health, { failing: false, stopped_share: true })
+    })
+  }
+
+  /** Shares are temporary, so requests that still arrive for an offline one are not an outage. */
+  private isStoppedShare(routeKey: RouteKey): boolean {
+    const { tenantId, endpointId } = splitRouteKey(routeKey)
+    const isShare =
+      endpointId.startsWith(ANONYMOUS_PREFIX) ||
+      (this.isSharingEnabled && isReservedName(endpointId))
+    return isShare && tenantId === '' && this.options.table.countUpstreams(routeKey) === 0
   }
 
   /** Fetches the failing endpoints from the given nodes. Older releases do not report any. */
