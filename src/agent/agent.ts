@@ -77,6 +77,11 @@ export interface AgentOptions {
   readonly workers?: AgentWorkers
   /** Supplies the token, in place of `connect.token`. */
   readonly token?: (() => Promise<string>) | undefined
+  /**
+   * Runs before a tunnel is opened. A rejection fails the dial. If set, listeners announce
+   * `exclusive`, so that a stalled tunnel cannot recover without this check.
+   */
+  readonly checkDial?: (listenerId: string) => Promise<void>
   readonly onRequest?: (request: FinishedRequest) => void
   /** Whether no other agent serves this agent's endpoints, as is the case for a share. */
   readonly isSoleUpstream?: boolean
@@ -429,8 +434,10 @@ export class Agent implements Reloadable<AgentConfig> {
   ) {
     const { name, tunnels, maxAgeMs, keepAliveMs } = this.config.connect
     const { maxWindowSize, outageTimeoutMs, resume } = this.config.stream
+    const { checkDial } = this.options
     return {
       ...this.nodeTarget,
+      checkDial: checkDial && (async () => checkDial(listenerId)),
       ...(this.enrolledAgent && { token: this.enrolledAgent.enrollment }),
       endpointId,
       hosts,
@@ -452,7 +459,7 @@ export class Agent implements Reloadable<AgentConfig> {
         outageTimeoutMs,
         listenerId,
         name: name === '' ? undefined : name,
-        features: [...features, 'verified-callers'],
+        features: [...features, 'verified-callers', ...(checkDial ? (['exclusive'] as const) : [])],
         affinity: parseAffinityMode(affinity),
         balancing: { weight, priority },
         labels: new Map(labels),

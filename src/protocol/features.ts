@@ -70,6 +70,9 @@ export const AGENT_FEATURES = {
     'connections as in `connection-id`. It also answers status queries about its allowlist ' +
     'and the reachability of those targets.',
   signals: 'The agent reads signal frames (yamux type 4), such as the notice of a node restart.',
+  exclusive:
+    'The listener does not share its endpoint. If its unresponsive tunnel recovers while the ' +
+    'endpoint has other tunnels, the node asks it to reconnect instead of routing to it again.',
   'outage-reports':
     'On the path of a resumable connection, the agent reads the flag 0x20 of a window update as ' +
     'a report that the client or its node is silent, and starts the outage timeout.',

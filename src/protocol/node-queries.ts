@@ -63,6 +63,8 @@ export interface EndpointStatus {
   readonly access_description: string
   /** The endpoint's tunnels in the cluster. One listener can have several. */
   readonly listeners: number
+  /** Only with `?listener=<id>`: whether the oldest tunnel belongs to a different listener. */
+  readonly replaced?: boolean | undefined
   /** The certificate for `url`. `none` if there is no URL, or the node does not terminate TLS. */
   readonly certificate: (typeof CERTIFICATE_STATES)[number]
   /** Why the node has not ordered the certificate. Only set if `certificate` is `failed`. */
@@ -93,6 +95,7 @@ const statusShape = shapeValidator({
   access: 'text',
   access_description: 'text',
   listeners: 'integer',
+  replaced: 'boolean?',
   certificate: 'text',
   certificate_reason: 'text?',
 })

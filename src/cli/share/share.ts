@@ -6,6 +6,7 @@ import type { ListenerState } from '../../agent/screen/listener-state.ts'
 import { isLocalNodeDown } from '../../agent/screen/local-node.ts'
 import { fetchProxyUrl, watchListeners } from '../../agent/screen/watch-listeners.ts'
 import type { AgentConfig } from '../../agent/settings.ts'
+import { ANONYMOUS_PREFIX } from '../../auth/account.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { StopOptions } from '../../net/loop/serving-drain.ts'
 import { ListenError } from '../../net/socket/listen.ts'
@@ -19,6 +20,7 @@ import { shellQuote } from '../../std/shell-quote.ts'
 import type { EndpointLogin } from '../contexts/endpoint-login.ts'
 import { DuplicateDetector } from './duplicate-detector.ts'
 import { JsonScreen } from './json-screen.ts'
+import { ReplacementGuard } from './replacement-guard.ts'
 import { buildShareName, type ShareNameOptions } from './share-name.ts'
 
 /** The port cannot be shared. The message says what to do. */
@@ -43,8 +45,6 @@ interface ShareEnvironment {
   readonly logger: Logger
 }
 
-/** The prefix on a node without authentication, which has no accounts. */
-const ANONYMOUS_PREFIX = 'local--'
 const INSPECTOR_PORT = 4_040
 const INSPECTOR_PORT_COUNT = 100
 /** Short, so that Ctrl-C does not wait for WebSockets. */
@@ -61,6 +61,7 @@ const LOCAL_NODE_POLL_MS = 100
 const EARLY_LINES_MAX = 100
 
 const DUPLICATE_PROBLEM = 'another listener uses this name and receives part of the traffic'
+const NAME_TAKEN_HINT = 'Stop that run, or choose another name with --name.'
 const OLD_NODE_ERROR = 'this node does not support sharing; upgrade it, or use "piko agent"'
 
 /** One run of `piko http` or `piko tcp`: claims a name and shows the agent's state. */
@@ -74,6 +75,7 @@ export class Share {
   private readonly screen: AgentScreen | JsonScreen
   /** Prints the traffic that arrived before the URL was printed. Undefined afterwards. */
   private earlyLines: (() => void)[] | undefined = []
+  private replacementGuard: ReplacementGuard | undefined = undefined
 
   constructor(options: ShareOptions, { login, terminal, logger }: ShareEnvironment) {
     const { config } = options
@@ -97,6 +99,7 @@ export class Share {
       token: login?.token,
       isSoleUpstream: true,
       inspectorUsers: options.inspectorUsers,
+      checkDial: async (listenerId) => this.replacementGuard?.checkDial(listenerId),
       onRequest: (request) => this.showAfterHeader(() => this.screen.showRequest(request)),
       onTcpConnection: () => this.showAfterHeader(() => this.screen.showConnection()),
     })
@@ -112,8 +115,9 @@ export class Share {
     if (this.options.hasInspector) await this.serveInspector()
     while (!this.agent.isShuttingDown) {
       this.agent.reload({ ...this.idleConfig, listeners })
-      if ((await this.watch(command)) === 'stopped') return
+      if ((await this.watch(endpointId, command)) === 'stopped') return
       // Two runs started at once. Each withdraws for a random time, and the first one back wins.
+      this.replacementGuard = undefined
       this.agent.reload(this.idleConfig)
       await this.waitUntilFree(endpointId)
       await wait(Math.random() * COLLISION_JITTER_MS)
@@ -179,8 +183,7 @@ export class Share {
       await wait(RELEASE_POLL_MS)
     } while (performance.now() < deadlineMs)
     refuse(
-      `${endpointId} is already being shared, from this or another machine.\n` +
-        'Stop that run, or choose another name with --name.',
+      `${endpointId} is already being shared, from this or another machine.\n` + NAME_TAKEN_HINT,
     )
   }
 
@@ -227,14 +230,24 @@ export class Share {
   }
 
   /** Shows the listener's state until the share stops, fails or collides with another run. */
-  private async watch(command: string | undefined): Promise<'stopped' | 'collided'> {
+  private async watch(
+    endpointId: string,
+    command: string | undefined,
+  ): Promise<'stopped' | 'collided'> {
     const { agent } = this
     const tunnels = agent.activeListeners[0]?.listener.tunnels
     assert(tunnels !== undefined, 'a share has one listener')
     const duplicates = new DuplicateDetector(tunnels)
+    const guard = new ReplacementGuard(agent.nodeTarget, endpointId, tunnels)
+    this.replacementGuard = guard
     const details = { inspectorUrl: agent.inspectorUrl, password: this.options.generatedPassword }
     let connectedAtMs: number | undefined
     for await (const [state] of watchListeners(agent)) {
+      guard.poll()
+      if (guard.isReplaced)
+        refuse(
+          `another run took over ${endpointId} while this one was offline.\n${NAME_TAKEN_HINT}`,
+        )
       const { isConnected, lastError } = tunnels
       if (!isConnected && lastError?.retryable === false) throw lastError
       if (isConnected) connectedAtMs ??= performance.now()

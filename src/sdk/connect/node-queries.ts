@@ -43,9 +43,10 @@ export async function fetchAccountInfo(target: QueryTarget): Promise<AccountInfo
 export async function fetchEndpointStatus(
   target: QueryTarget,
   endpointId: string,
+  listenerId?: string,
 ): Promise<EndpointStatus | undefined> {
   const path = `/piko/v1/upstream/${encodeURIComponent(endpointId)}/status`
-  return query(target, path, parseEndpointStatus)
+  return query(target, path, parseEndpointStatus, listenerId && `listener=${listenerId}`)
 }
 
 /** An older node with `share_proxy_port` treats a query as a request for an endpoint. */
@@ -55,10 +56,12 @@ async function query<Result>(
   target: QueryTarget,
   path: string,
   parse: (json: unknown) => Result | undefined,
+  search?: string,
 ): Promise<Result | undefined> {
   const { token, tenantId, proxyUrl, connectTimeoutMs: timeoutMs } = target
   const { signal: stopSignal = new AbortController().signal } = target
   const url = buildHttpUrl(target.url, path)
+  if (search) url.search += `${url.search && '&'}${search}`
   const route = { url, tls: target.tls?.(), proxyUrl }
   const headers = {
     ...(await buildAuthorizationHeaders(token, { timeoutMs, signal: stopSignal })),

@@ -45,6 +45,8 @@ export interface ListenerTunnelOptions extends ConnectTarget {
   readonly extraDelayMs?: () => number
   /** Whether the token comes from a file, which may be updated after startup. */
   readonly hasTokenFile?: boolean
+  /** Runs before each dial. A rejection fails the dial, which is then retried. */
+  readonly checkDial?: (() => Promise<void>) | undefined
   /** Chooses the token for each dial, in place of `token`. */
   readonly tokenFallback?: TokenFallback | undefined
   /** Returns log fields that tell the operator how to fix a rejection. */

@@ -283,9 +283,10 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     { signal, headers, result, ...overrides }: DialAttempt,
     onOpen: (transport: WebSocketTransport) => void,
   ): Promise<PikoError | undefined> {
-    const { requiredFeature, tokenFallback } = this.options
+    const { requiredFeature, tokenFallback, checkDial } = this.options
     const lossReport = this.lostSessions.buildReport()
     try {
+      if (checkDial !== undefined) await checkDial().then(() => signal.throwIfAborted())
       const target = { ...this.options, ...overrides }
       const dial = async (token = target.token): Promise<WebSocketTransport> =>
         connect(

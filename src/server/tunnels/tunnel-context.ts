@@ -181,7 +181,8 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     const { tunnel, registration } = this
     logger.info('upstream is responsive again', this.logFields)
     if (tunnel.isDeregistered) return
-    const release = handshake.readmit(registration)
+    const mayBeReplaced = tunnel.announcement.features.has('exclusive') && this.countUpstreams() > 0
+    const release = mayBeReplaced ? undefined : handshake.readmit(registration)
     if (release === undefined) return tunnels.redial({ reason: 'lost-its-place', tunnel })
     this.releaseNodeSlot()
     this.releaseNodeSlot = limits.opened(registration.clientIp)

@@ -22,6 +22,7 @@ import { decodeEndpointId } from '../../tunnels/handshake.ts'
 import type { QueryRoutes } from '../../tunnels/upstream-port.ts'
 import type { NodeServices } from '../feature.ts'
 import { describeAnonymousAccess } from './anonymous-access.ts'
+import { isListenerReplaced } from './replaced-listener.ts'
 import { RESERVED_REPLY } from './reservation.ts'
 
 const DEFAULT_SCOPES = ['openid', 'profile', 'email', 'offline_access']
@@ -46,7 +47,7 @@ export class NodeQueries implements QueryRoutes {
   async respond({ method, url, rawHeaders }: LocalRequest, address: string): Promise<LocalReply> {
     if (method !== 'GET')
       return { ...requestError(405, 'method not allowed'), headers: { Allow: 'GET' } }
-    const [path = ''] = url.split('?')
+    const [path = '', search] = url.split('?')
     if (path === LOGIN_PATH) return toReply(await this.getLoginInfo())
     const { upstreamGate, revokedTokens } = this.node.authentication
     const credentials = findCredentials(rawHeaders, address)
@@ -64,7 +65,7 @@ export class NodeQueries implements QueryRoutes {
     const { grant } = identity
     if (grant !== undefined && !allowsEndpoint(grant, 'listen', endpointId))
       return DENIALS[upstreamGate.refuse(denyEndpoint(grant, 'listen', endpointId)).refused]
-    return this.respondWithStatus(endpointId, identity)
+    return this.respondWithStatus(endpointId, identity, new URLSearchParams(search).get('listener'))
   }
 
   private async getLoginInfo(): Promise<LoginInfo> {
@@ -113,7 +114,11 @@ export class NodeQueries implements QueryRoutes {
     return [...shares].toSorted()
   }
 
-  private respondWithStatus(endpointId: string, identity: Identity): LocalReply {
+  private async respondWithStatus(
+    endpointId: string,
+    identity: Identity,
+    listenerId: string | null,
+  ): Promise<LocalReply> {
     const { tenants, policies, upstream, table, tls } = this.node
     const { tenantId } = identity
     const routeKey = tenants.toRouteKey(tenantId, endpointId)
@@ -126,6 +131,7 @@ export class NodeQueries implements QueryRoutes {
         ? describeAnonymousAccess(this.node, routeKey)
         : { access: 'blocked', access_description: `nobody: ${rejection.error}` }),
       listeners: table.countUpstreams(routeKey),
+      replaced: listenerId ? await isListenerReplaced(this.node, routeKey, listenerId) : undefined,
       ...(url?.protocol === 'https:'
         ? tls.getCertificateState(url.hostname, routeKey)
         : { certificate: 'none' }),

@@ -2,6 +2,7 @@ import { SHARING_KEY } from '../../../cluster/node.ts'
 import { createCallHandler } from '../../rpc/call.ts'
 import { defineFeature } from '../feature.ts'
 import { NodeQueries, PROXY_PORT_CALL } from './node-queries.ts'
+import { createTunnelAgesHandler } from './replaced-listener.ts'
 import { Reservation } from './reservation.ts'
 
 const LOGGED_ENDPOINTS_MAX = 100
@@ -20,7 +21,10 @@ export const sharing = defineFeature({
     if (config.sharing.enabled) reservation.configure(config.sharing)
     primary?.problems.watch(() => reservation.getProblems())
     return {
-      handlers: [createCallHandler(PROXY_PORT_CALL, () => node.proxy.port)],
+      handlers: [
+        createTunnelAgesHandler(node),
+        createCallHandler(PROXY_PORT_CALL, () => node.proxy.port),
+      ],
       queries: new NodeQueries(node, () => config),
       filterFor: (routeKey) => reservation.getFilter(routeKey),
       restore: async () => {
