@@ -39,6 +39,7 @@ async function main(): Promise<number> {
     outputClosed: streams.outputClosed,
     colors: { print: shouldUseColor(stdout, env), warn: shouldUseColor(stderr, env) },
     columns: stdout.columns,
+    getSize: () => ({ columns: stdout.columns, rows: stdout.rows }),
     setTitle: (title) => {
       process.title = title
     },

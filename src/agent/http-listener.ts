@@ -36,6 +36,7 @@ import { PasswordGuard } from './service/password-guard.ts'
 import type { ServiceAddress } from './service/service-address.ts'
 import { FailureReasons } from './service/service-failure.ts'
 import { ServiceHealth } from './service/service-health.ts'
+import { ServiceHints } from './service/service-hints.ts'
 import { HEAD_BYTES_MAX, ServiceExchange } from './service/service-exchange.ts'
 import { type AgentCollector, ServiceTracer } from './service/service-trace.ts'
 import { AgentTunnels, type AgentTunnelsOptions } from './resume/agent-tunnels.ts'
@@ -89,6 +90,7 @@ export class HttpListener implements TunnelGroupHandler {
   private readonly options: HttpListenerOptions
   readonly tunnels: AgentTunnels
   readonly service: ServiceHealth
+  readonly hints: ServiceHints
   private readonly pool: SocketPool
   private readonly failureReasons: FailureReasons
   private readonly rewrite: HeadRewriter | undefined
@@ -153,6 +155,7 @@ export class HttpListener implements TunnelGroupHandler {
     this.passwordGuard = options.password === '' ? undefined : new PasswordGuard(options.password)
     this.healthCheck = createHealthCheck(options, this.rewrite)
     this.service = new ServiceHealth({ ...connectionOptions, check: this.healthCheck })
+    this.hints = new ServiceHints(service, options.rewrite)
     this.tunnels = new AgentTunnels(tunnel, this)
   }
 
@@ -250,6 +253,7 @@ export class HttpListener implements TunnelGroupHandler {
     if (reason === this.healthCheck?.failure) return
     const isUnreachable = cause === 'service_unreachable'
     if (isUnreachable) this.service.markDown()
+    else if (cause === 'service_failed') this.hints.recordFailure()
     if (!this.loggedFailures.isNew(reason, performance.now())) return
     const { endpointId, logger } = this.options.tunnel
     const message = isUnreachable ? 'service unreachable' : 'service failed'
@@ -278,8 +282,9 @@ export class HttpListener implements TunnelGroupHandler {
   }
 
   /** Handles a response that came from the service, rather than one the agent generated. */
-  private onServiceResponse({ request, response: { status } }: ServiceExchange): void {
+  private onServiceResponse({ request, response: { status, headers } }: ServiceExchange): void {
     this.service.markUp()
+    if (request !== undefined) this.hints.recordResponse(request, status, headers)
     if (status < 400) this.isHostRejected = false
     if (
       request === undefined ||

@@ -9,6 +9,7 @@ import { type AllowLimits, selectLimits } from './network/allow-limits.ts'
 import type { AllowlistSettings } from './network/network-gate.ts'
 import type { AgentTunnels } from './resume/agent-tunnels.ts'
 import type { ServiceHealth } from './service/service-health.ts'
+import type { ServiceHints } from './service/service-hints.ts'
 import type { ListenerConfig } from './settings.ts'
 
 /** Timers can fire slightly early. */
@@ -39,6 +40,8 @@ export interface AgentListener {
   readonly service: Pick<ServiceHealth, 'isUp' | 'checkError' | 'probe'> | undefined
   /** HTTP listeners only: whether the service appears to reject the public Host header. */
   readonly isHostRejected?: boolean
+  /** HTTP listeners only. */
+  readonly hints?: ServiceHints
   start(): void
   /** Network listeners only: applies a new allowlist immediately, including to open connections. */
   setAllowlist?(allowlistSettings: AllowlistSettings): void
@@ -54,7 +57,7 @@ export interface AgentListener {
 export interface ActiveListener {
   readonly endpointId: string
   readonly config: ListenerConfig
-  readonly listener: Pick<AgentListener, 'tunnels' | 'service' | 'isHostRejected'>
+  readonly listener: Pick<AgentListener, 'tunnels' | 'service' | 'isHostRejected' | 'hints'>
 }
 
 /** Provides a listener's ID, and is notified when the server accepts or rejects the listener. */

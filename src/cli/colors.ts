@@ -1,16 +1,4 @@
-type Style = 'bold' | 'red' | 'green' | 'cyan'
-
-const ANSI_CODES: Readonly<Record<Style, readonly [on: number, off: number]>> = {
-  bold: [1, 22],
-  red: [31, 39],
-  green: [32, 39],
-  cyan: [36, 39],
-}
-
-function colorize(style: Style, text: string): string {
-  const [on, off] = ANSI_CODES[style]
-  return `\u001b[${on}m${text}\u001b[${off}m`
-}
+import { colorize } from '../std/terminal-text.ts'
 
 /** Colors the output of `formatDiagnostics`: messages in bold, suggestions in green. */
 export function colorizeDiagnostics(text: string): string {

@@ -23,6 +23,10 @@ export interface CommandContext {
   readonly colors?: { readonly print: boolean; readonly warn: boolean }
   /** The terminal width of standard output. Undefined if it is not a terminal. */
   readonly columns?: number | undefined
+  /** Returns the current size of the terminal, which changes when the user resizes it. */
+  getSize?(): { readonly columns?: number; readonly rows?: number }
+  /** Like `print`, but keeps escape sequences. Only set if standard output may be colored. */
+  printColored?(text: string): void
   /** Sets the process title, which tools such as ps show as the command line. */
   setTitle?(title: string): void
 }

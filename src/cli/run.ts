@@ -62,6 +62,7 @@ function withEscapedOutput(context: CommandContext): CommandContext {
     ...context,
     print: (text) => context.print(escapeControls(text)),
     warn: (text) => context.warn(escapeControls(text)),
+    ...(context.colors?.print === true && { printColored: (text: string) => context.print(text) }),
   }
 }
 

@@ -11,3 +11,18 @@ export function escapeControls(text: string): string {
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
   )
 }
+
+type Style = 'bold' | 'red' | 'green' | 'yellow' | 'cyan'
+
+const ANSI_CODES: Readonly<Record<Style, readonly [on: number, off: number]>> = {
+  bold: [1, 22],
+  red: [31, 39],
+  green: [32, 39],
+  yellow: [33, 39],
+  cyan: [36, 39],
+}
+
+export function colorize(style: Style, text: string): string {
+  const [on, off] = ANSI_CODES[style]
+  return `\u001b[${on}m${text}\u001b[${off}m`
+}

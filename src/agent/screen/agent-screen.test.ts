@@ -39,7 +39,7 @@ test.each([42, 60, 80])('fits %i columns, keeps the URL whole and escapes reques
   })
   expect(text.split('\n').filter(({ length }) => length > columns)).toEqual([])
   expect(text).toContain(url)
-  expect(text).toMatch(/GET \/\\u009b2Ja+… {2}200 {2}14 ms\n$/)
+  expect(text).toMatch(/200 .*GET +\/\\u009b2Ja+…\n$/)
 })
 
 test.each([
@@ -57,4 +57,48 @@ test.each([
 test('gives the reason for a deferred certificate', () => {
   const state = createState({ ...STATUS, certificate: 'failed', certificate_reason: 'no quota' })
   expect(render(80, (screen) => screen.update([state], {}))).toContain('12:00:00  no quota\n')
+})
+
+const REQUEST = { method: 'GET', target: '/', status: 200, durationMs: 4 }
+
+test('aligns requests, and takes one line for a failure', () => {
+  const reason =
+    'dial tcp [::1]:3000: connection refused, dial tcp 127.0.0.1:3000: connection refused'
+  const text = render(80, (screen) => {
+    screen.showRequest(REQUEST)
+    screen.showRequest({
+      method: 'DELETE',
+      target: '/a'.repeat(50),
+      status: 502,
+      durationMs: 1_250,
+      reason,
+    })
+  })
+  expect(text).toBe(`12:00:00  200    4 ms  GET     /
+12:00:00  502   1.3 s  DELETE  /a/a/a/a/a/a/a/a/a/a/a…  Piko: connection refused
+`)
+})
+
+test('colors only the status, and still escapes the request', () => {
+  let text = ''
+  const screen = new AgentScreen({ printColored: (more) => (text += more) })
+  screen.showRequest({ ...REQUEST, status: 500, target: '/\u001b[2J', reason: '\u001b[2J' })
+  expect(text).toContain('\u001b[31m500\u001b[39m')
+  expect(text.split('\u001b')).toHaveLength(3)
+})
+
+test('keeps the URL in view at each terminal size, and never repeats it in a pipe', () => {
+  let text = ''
+  let size = {}
+  const screen = new AgentScreen({ getSize: () => size, print: (more) => (text += more) })
+  screen.update([createState(STATUS)], {})
+  for (let i = 0; i < 50; i++) screen.showRequest(REQUEST)
+  expect(text.split(url)).toHaveLength(2)
+  for (const rows of [24, 6]) {
+    size = { columns: 80, rows }
+    for (let i = 0; i < 50; i++) {
+      screen.showRequest(REQUEST)
+      expect(text.split('\n').slice(-rows).join('\n')).toContain(url)
+    }
+  }
 })

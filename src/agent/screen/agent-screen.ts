@@ -1,12 +1,18 @@
+import { stripVTControlCharacters } from 'node:util'
 import { wrapText } from '../../config/describe/wrap.ts'
 import { escapeControls } from '../../std/terminal-text.ts'
 import type { FinishedRequest } from '../http-listener.ts'
 import type { ListenerState, ProblemCode } from './listener-state.ts'
+import { formatRequestLine } from './request-line.ts'
 
 export interface Terminal {
   print(text: string): void
   /** The width. If undefined or 0, lines are not wrapped. */
   readonly columns?: number | undefined
+  /** Returns the current size, which overrides `columns`. A pipe has neither dimension. */
+  getSize?(): { readonly columns?: number; readonly rows?: number }
+  /** Prints text without escaping it. Only set if the output may be colored. */
+  printColored?(text: string): void
 }
 
 /** Rows that belong to the agent rather than to one listener. */
@@ -19,42 +25,52 @@ export interface ScreenDetails {
 }
 
 const LABEL_WIDTH = 12
-const TARGET_WIDTH_MIN = 8
+/** More lines than any terminal shows at once. */
+const TRACKED_LINES_MAX = 1_000
 
 const RECOVERY_MESSAGES: Readonly<Record<ProblemCode, string>> = {
   connection: 'connected to Piko',
   certificate: 'the certificate is ready',
   service: 'the service is accepting connections',
   host: 'the service is no longer rejecting the host name',
+  scheme: 'the service is accepting plain HTTP',
+  origin: 'the service is no longer rejecting the origin',
   duplicate: 'the other listener has disconnected',
 }
 
 /**
  * The terminal output of `piko http`, `piko tcp` and `piko agent`. It only appends lines, so it
- * works with log output, scrollback and pipes. The header is printed again when it changes.
+ * works with log output, scrollback and pipes. The header is printed again when it changes, and
+ * when the URL scrolls out of view.
  *
  *     Forwarding  https://public-ann--3000.piko.example.com -> http://localhost:3000
  *     Access      anyone with the URL
  *
  *     12:01:02  nothing is listening on localhost:3000 yet
  *     12:01:05  the service is accepting connections
- *     12:01:07  POST /hooks/stripe  200  14 ms
+ *     12:01:07  200   14 ms  POST    /hooks/stripe
  */
 export class AgentScreen {
   private readonly terminal: Terminal
-  private readonly columns: number
-  private header = ''
+  /** The header's content, regardless of the terminal's width. */
+  private headerKey = ''
   private states: readonly ListenerState[] = []
+  private details: ScreenDetails = { inspectorUrl: undefined }
+  /** The length of each line since the URL was last printed, including the URL's own line. */
+  private lineLengths: number[] = []
 
   constructor(terminal: Terminal) {
     this.terminal = terminal
-    this.columns = terminal.columns || Number.POSITIVE_INFINITY
+  }
+
+  private get columns(): number {
+    return (this.terminal.getSize?.() ?? this.terminal).columns || Number.POSITIVE_INFINITY
   }
 
   /** Prints what has changed since the last call. */
   update(states: readonly ListenerState[], details: ScreenDetails): void {
-    const header = this.formatHeader(states, details).join('\n')
-    if (header !== this.header) this.terminal.print(`${this.header && '\n'}${header}\n\n`)
+    const headerKey = JSON.stringify([details, states.map((state) => ({ ...state, problems: {} }))])
+    if (headerKey !== this.headerKey) this.printHeader(this.formatHeader(states, details))
     for (const { endpointId, service, problems } of states) {
       const previous = this.states.find(
         (old) => old.endpointId === endpointId && old.service === service,
@@ -65,28 +81,25 @@ export class AgentScreen {
         this.showEvent(prefix + (problems[code] ?? RECOVERY_MESSAGES[code]))
       }
     }
-    this.header = header
+    this.headerKey = headerKey
     this.states = states
+    this.details = details
+    this.keepUrlVisible()
   }
 
-  /** Prints one line for a request, truncating its target to fit. A long reason goes below. */
-  showRequest({ method, target, status, durationMs, reason }: FinishedRequest): void {
-    const time = formatTime()
-    const outcome = `  ${status}  ${Math.round(durationMs)} ms`
-    const width = Math.max(TARGET_WIDTH_MIN, this.columns - time.length - outcome.length)
-    const text = escapeControls(`${method} ${target}`)
-    const fittedText = text.length > width ? `${text.slice(0, width - 1)}…` : text
-    const line = `${time}${fittedText}${outcome}`
-    const note = reason === undefined ? '' : `  (Piko: ${escapeControls(reason)})`
-    const lines =
-      note === '' || line.length + note.length <= this.columns
-        ? [line + note]
-        : [line, ...wrapText(' '.repeat(time.length), note.trim(), this.columns)]
-    this.terminal.print(`${lines.join('\n')}\n`)
+  showRequest(request: FinishedRequest): void {
+    const { terminal, columns } = this
+    const hasColors = terminal.printColored !== undefined
+    const line = formatRequestLine(request, { time: formatTime(), columns, hasColors })
+    if (terminal.printColored === undefined) terminal.print(`${line}\n`)
+    else terminal.printColored(`${line}\n`)
+    this.trackLine(stripVTControlCharacters(line))
+    this.keepUrlVisible()
   }
 
   showConnection(): void {
     this.showEvent('connection opened')
+    this.keepUrlVisible()
   }
 
   private showEvent(message: string): void {
@@ -94,7 +107,37 @@ export class AgentScreen {
     const lines = escapeControls(message)
       .split('\n')
       .flatMap((text, i) => wrapText(i === 0 ? time : ' '.repeat(time.length), text, this.columns))
+    this.printLines(lines)
+  }
+
+  /** Repeats the header once it has scrolled away, or only the URL if the terminal is short. */
+  private keepUrlVisible(): void {
+    const { states, columns } = this
+    const rows = this.terminal.getSize?.().rows
+    const countRows = (lengths: readonly number[]): number =>
+      lengths.reduce((sum, length) => sum + Math.max(1, Math.ceil(length / columns)), 0)
+    // The cursor occupies the last row.
+    if (!rows || countRows(this.lineLengths) < rows) return
+    const header = [
+      this.formatHeader(states, this.details),
+      states.map(({ url, endpointId }) => url ?? endpointId),
+    ].find((lines) => countRows(lines.map(({ length }) => length)) < rows / 3)
+    if (header !== undefined && header.length > 0) this.printHeader(header)
+  }
+
+  private printHeader(lines: readonly string[]): void {
+    if (this.headerKey !== '') this.terminal.print('\n')
+    this.lineLengths = []
+    this.printLines([...lines, ''])
+  }
+
+  private printLines(lines: readonly string[]): void {
     this.terminal.print(`${lines.join('\n')}\n`)
+    for (const line of lines) this.trackLine(line)
+  }
+
+  private trackLine({ length }: string): void {
+    if (this.lineLengths.length < TRACKED_LINES_MAX) this.lineLengths.push(length)
   }
 
   private formatHeader(states: readonly ListenerState[], details: ScreenDetails): string[] {

@@ -1,11 +1,23 @@
 import type { EndpointStatus } from '../../protocol/node-queries.ts'
 import { explainSystemError, isNotListening } from '../../net/socket/dial-failure.ts'
+import {
+  explainTlsFailure,
+  isCertificateError,
+  isUnknownCa,
+} from '../../net/tls/explain-failure.ts'
 import { describeError } from '../../std/errors.ts'
 import type { ActiveListener } from '../listener-set.ts'
 import { findEndpointUrl, formatAccessHint, formatServiceAddress } from './access-hint.ts'
 import { isLocalNodeDown } from './local-node.ts'
 
-export type ProblemCode = 'connection' | 'certificate' | 'service' | 'host' | 'duplicate'
+export type ProblemCode =
+  | 'connection'
+  | 'certificate'
+  | 'service'
+  | 'host'
+  | 'scheme'
+  | 'origin'
+  | 'duplicate'
 
 /** What the screen shows about one listener. */
 export interface ListenerState {
@@ -55,7 +67,7 @@ export function getListenerState(active: ActiveListener, report: NodeReport): Li
       connection: describeConnectionProblem(active, connectUrl),
       certificate: isHttp ? describeCertificateProblem(status) : undefined,
       service: describeServiceProblem(active),
-      host: listener.isHostRejected === true ? HOST_PROBLEM : undefined,
+      ...describeHints(active, url),
     },
   }
 }
@@ -100,8 +112,39 @@ function describeServiceProblem({ config, listener }: ActiveListener): string | 
   if (error !== undefined) {
     return isNotListening(error)
       ? `nothing is listening on ${address} yet`
-      : `cannot connect to ${address}: ${explainSystemError(error)}`
+      : `cannot connect to ${address}: ${explainCheckError(error)}`
   }
   const hasHealthCheck = config.protocol === 'http' && config.health.path !== ''
   return hasHealthCheck ? `${address} is failing its health check` : undefined
+}
+
+function explainCheckError(error: Error): string {
+  if (isUnknownCa(error))
+    return (
+      'its certificate is self-signed or from an unknown CA; add\n' +
+      '--tls.root-cas <file> or --tls.insecure-skip-verify'
+    )
+  const reason = explainTlsFailure(error, false) ?? explainSystemError(error)
+  return isCertificateError(error)
+    ? `${reason}\nto accept it, add --tls.insecure-skip-verify`
+    : reason
+}
+
+function describeHints(
+  { config, listener }: ActiveListener,
+  url = 'the public URL',
+): ListenerState['problems'] {
+  const { hints, isHostRejected } = listener
+  if (hints?.expectsTls === true) {
+    const address = formatServiceAddress(config.addr).replace(/^\w+:\/\//, '')
+    return { scheme: `the service expects HTTPS; replace ${config.addr} with https://${address}` }
+  }
+  if (hints?.isOriginRejected === true)
+    return {
+      origin:
+        "the service's CSRF check may be failing, as Origin differs from Host;\n" +
+        `add ${url} to its trusted origins (CSRF_TRUSTED_ORIGINS in Django), ` +
+        'or, if it also checks a CSRF token as Django does, add\n--request-headers.remove Origin',
+    }
+  return isHostRejected === true && hints?.isProbing !== true ? { host: HOST_PROBLEM } : {}
 }

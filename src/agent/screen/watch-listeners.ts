@@ -83,7 +83,8 @@ class ListenerPoller {
   }
 
   poll(): void {
-    const { tunnels, service } = this.active.listener
+    const { tunnels, service, hints } = this.active.listener
+    hints?.probe()
     const nowMs = performance.now()
     // Frequent probes of a closed port are harmless. Other failures keep the normal check interval.
     const mayProbe = service?.checkError === undefined || isNotListening(service.checkError)

@@ -58,6 +58,12 @@ export function isUnknownCa(error: unknown): boolean {
   return EXPLANATIONS_BY_CODE[errorCode(error) ?? ''] === UNKNOWN_CA
 }
 
+/** Whether a handshake failed because the server's certificate could not be verified. */
+export function isCertificateError(error: Error): boolean {
+  const code = errorCode(error) ?? ''
+  return code === 'ERR_TLS_CERT_ALTNAME_INVALID' || code in EXPLANATIONS_BY_CODE
+}
+
 function describeNameMismatch(error: Error & { host?: unknown; cert?: PeerCertificate }): string {
   const { host, cert } = error
   const names = cert?.subjectaltname ?? 'no name'

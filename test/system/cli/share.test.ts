@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import { mkdtempSync, writeFileSync } from 'node:fs'
 import { createServer, get as httpGet } from 'node:http'
+import { createServer as createHttpsServer } from 'node:https'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
@@ -11,6 +12,8 @@ import { HttpService } from '../../support/http/http-service.ts'
 import { dialPort, startAgent, startServer } from '../../support/piko/piko.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
+import { StallingLink } from '../../support/network/stalling-link.ts'
+import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
 
 const upstreamUrl = (node) => `http://127.0.0.1:${node.addresses.upstream.port}`
 const createHome = () => ({ XDG_CONFIG_HOME: mkdtempSync(join(tmpdir(), 'piko-share-')) })
@@ -45,7 +48,7 @@ test('piko http reports the service and its requests, and stops with a WebSocket
   await once(service.listen(port, '127.0.0.1'), 'listening')
   await share.line(/the service is accepting connections/)
   expect(await get(node, url, { path: '/hooks' })).toBe(403)
-  await share.line(/^\d\d:\d\d:\d\d {2}GET \/hooks {2}403 {2}\d+ ms$/)
+  await share.line(/^\d\d:\d\d:\d\d {2}403 +[\d.]+ m?s {2}GET +\/hooks$/)
   await share.line(/--host-header rewrite/)
   expect(await get(node, url)).toBe(200)
   await share.line(/no longer rejecting/)
@@ -68,6 +71,76 @@ test('one of two simultaneous runs keeps the name, and a killed run frees it', a
   await eventually(async () => expect(await get(nodes[0], 'http://local--web.localhost')).toBe(200))
   expect((await runs.find((run) => run !== loser).stop('SIGKILL')).signal).toBe('SIGKILL')
   await startAt(nodes[runs.indexOf(loser)]).line(/^Forwarding/)
+})
+
+test('a run reconnects past its own dead tunnel, but yields to its replacement', async () => {
+  const [nodes, service] = await Promise.all([startCluster(2), startService()])
+  const link = await StallingLink.to(nodes[0].addresses.upstream)
+  const line = `http ${service.port} --name web --connect.tunnels 1 --log.level info --url`
+  const laptop = start(`${line} http://127.0.0.1:${link.address.port}`)
+  const [, url] = await laptop.line(/^Forwarding {2}(\S+)/)
+  link.stall()
+  link.resetClients()
+  await laptop.nextLine(/"connected"/)
+  link.takeDown()
+  await start(`${line} ${upstreamUrl(nodes[1])}`).line(/^Forwarding/)
+  await eventually(async () => expect(await get(nodes[0], url)).toBe(200))
+  link.bringUp()
+  const { code, stderr } = await laptop.ended
+  expect([code, stderr]).toEqual([1, expect.stringContaining('another run took over local--web')])
+  expect(await get(nodes[0], url)).toBe(200)
+})
+
+test('a run that wakes with its tunnel still open yields to its replacement', async () => {
+  const node = await startServer()
+  // A node keeps an unresponsive tunnel only while it has streams, so the response never ends.
+  const service = await HttpService.start((_request, response) => response.write('event'))
+  onTestFinished(async () => service.close())
+  const line = `http ${service.port} --url ${upstreamUrl(node)}`
+  const laptop = start(line)
+  const [, url] = await laptop.line(/^Forwarding {2}(\S+)/)
+  expect(await get(node, url)).toBe(200)
+  laptop.child.kill('SIGSTOP')
+  await node.log.logged('upstream silent')
+  await start(line).line(/^Forwarding/)
+  laptop.child.kill('SIGCONT')
+  expect((await laptop.ended).stderr).toContain('another run took over')
+  expect(await get(node, url)).toBe(200)
+})
+
+test('hints name the fix for an untrusted certificate and for HTTP to an HTTPS port', async () => {
+  const node = await startServer()
+  const service = createHttpsServer(readCertificate(new TestCa().issue()))
+  onTestFinished(() => void service.close())
+  await once(service.listen(0, '127.0.0.1'), 'listening')
+  const { port } = service.address()
+  const untrusted = start(`http https://localhost:${port} --name tls --url ${upstreamUrl(node)}`)
+  const plain = start(`http ${port} --url ${upstreamUrl(node)}`)
+  expect(await get(node, (await plain.line(/^Forwarding {2}(\S+)/))[1])).toBe(502)
+  await plain.line(new RegExp(`expects HTTPS.* https://localhost:${port}$`))
+  await untrusted.line(/--tls.insecure-skip-verify/)
+})
+
+test('piko http explains whitespace in a password file, and a failing CSRF check', async () => {
+  const node = await startServer()
+  const service = await HttpService.start((request, response) =>
+    response.writeHead(request.url === '/' ? 403 : 200).end(),
+  )
+  onTestFinished(async () => service.close())
+  const file = join(createHome().XDG_CONFIG_HOME, 'password')
+  writeFileSync(file, 's3cret \n')
+  const flags = `--host-header rewrite --password-file ${file} --url ${upstreamUrl(node)}`
+  const share = start(`http ${service.port} ${flags}`)
+  const [, url] = await share.line(/^Forwarding {2}(\S+)/)
+  const headers = { host: new URL(url).host, origin: url }
+  const post = { method: 'POST', auth: 'x:s3cret ', headers }
+  expect(await get(node, url, post)).toBe(403)
+  await share.line(/CSRF_TRUSTED_ORIGINS/)
+  expect(await get(node, url, { ...post, path: '/fixed' })).toBe(200)
+  await share.line(/no longer rejecting the origin/)
+  const { stderr } = await share.stop('SIGINT')
+  expect(stderr.match(/begins or ends with whitespace/g)).toHaveLength(1)
+  expect(stderr).not.toContain('s3cret')
 })
 
 test('shares use the login, enforce their access, and discard a revoked login', async () => {

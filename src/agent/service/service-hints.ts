@@ -1,0 +1,87 @@
+import { Socket } from 'node:net'
+import { connect as connectTls } from 'node:tls'
+import { headerValue, type RawHeaders } from '../../http/headers.ts'
+import type { HeadRewriteSettings } from '../../net/http/head-rewrite.ts'
+import { CHECK_TIMEOUT_MS } from '../../net/pool/health-check.ts'
+import { SocketDialer } from '../../net/socket/socket-dialer.ts'
+import type { ServiceAddress } from './service-address.ts'
+
+interface RequestHead {
+  readonly method: string
+  readonly headers: Readonly<RawHeaders>
+}
+
+const SAFE_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE'])
+/**
+ * The Server headers of those that answer plain HTTP on a TLS port with a 400. Go sends none. Other
+ * servers are not probed after a 400, because Django's logs a misleading error for each handshake.
+ */
+const PLAINTEXT_400_SERVERS = /^(?:$|nginx|openresty|apache)/i
+
+/** Infers from an HTTP service's responses that the listener needs different settings. */
+export class ServiceHints {
+  /** Whether a service that is addressed with http:// has completed a TLS handshake. */
+  expectsTls = false
+  /** Whether the service appears to reject its public origin, because Host is rewritten. */
+  isOriginRejected = false
+  /** Whether a TLS probe is under way, so that the cause of a 400 is still unknown. */
+  isProbing = false
+  private readonly service: ServiceAddress
+  /** False if Origin cannot be the cause of a 403, or once the service has accepted it. */
+  private mayRejectOrigin: boolean
+  private isProbeDue = false
+  /** True until the only probe starts, or the service proves that it speaks plain HTTP. */
+  private mayProbe: boolean
+
+  constructor(service: ServiceAddress, { hostHeader, requestHeaders }: HeadRewriteSettings) {
+    const { set, setFromFile, remove } = requestHeaders
+    const changedNames = [...remove, ...[...set, ...setFromFile].map(([name]) => name)]
+    this.service = service
+    this.mayProbe = !service.tls && service.path === undefined
+    this.mayRejectOrigin =
+      hostHeader !== 'preserve' && !changedNames.some((name) => name.toLowerCase() === 'origin')
+  }
+
+  /** Records that the service accepted a connection, but sent no valid response. */
+  recordFailure(): void {
+    this.isProbeDue = true
+  }
+
+  recordResponse(request: RequestHead, status: number, headers: Readonly<RawHeaders>): void {
+    if (status === 400) {
+      this.isProbeDue ||= PLAINTEXT_400_SERVERS.test(headerValue(headers, 'server') ?? '')
+      return
+    }
+    this.expectsTls = false
+    this.mayProbe = false
+    if (!this.mayRejectOrigin || !isSameOriginWrite(request)) return
+    if (status === 403) this.isOriginRejected = true
+    else if (status < 400) this.mayRejectOrigin = this.isOriginRejected = false
+  }
+
+  /** Attempts a TLS handshake if a failure suggests that the service expects one. */
+  probe(): void {
+    if (!this.isProbeDue || !this.mayProbe) return
+    this.mayProbe = false
+    this.isProbing = true
+    const finish = (): void => {
+      this.isProbing = false
+    }
+    new SocketDialer().dial(this.service, {}, (result) => {
+      if (!(result instanceof Socket)) return finish()
+      // No data is sent, so the certificate does not matter.
+      const socket = connectTls({ socket: result, rejectUnauthorized: false }, () => {
+        this.expectsTls = true
+        socket.end()
+      })
+      socket.on('error', () => socket.destroy()).on('close', finish)
+      setTimeout(() => socket.destroy(), CHECK_TIMEOUT_MS).unref()
+    })
+  }
+}
+
+function isSameOriginWrite({ method, headers }: RequestHead): boolean {
+  if (SAFE_METHODS.has(method)) return false
+  const originHost = headerValue(headers, 'origin')?.replace(/^https?:\/\//, '')
+  return originHost !== undefined && originHost === headerValue(headers, 'host')
+}
