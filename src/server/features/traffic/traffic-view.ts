@@ -1,4 +1,5 @@
-import { ANONYMOUS_PREFIX, isReservedName } from '../../../auth/account.ts'
+import { ANONYMOUS_PREFIX } from '../../../auth/account.ts'
+import { isReservedName } from '../../../std/reserved-name.ts'
 import { type RouteKey, asRouteKey } from '../../../cluster/route-key.ts'
 import { defineCall, parseTextBody, parseNoBody, createCallHandler } from '../../rpc/call.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
