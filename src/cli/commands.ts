@@ -17,6 +17,7 @@ const COMMAND_MODULES: readonly CommandModule[] = [
   [['server'], () => import('./commands/server-command.ts')],
   [['agent', 'enroll'], () => import('./commands/agent-commands.ts')],
   [['install', 'uninstall'], () => import('./commands/install-commands.ts')],
+  [['release'], () => import('./release/sign-command.ts')],
   [['forward'], () => import('./commands/forward-commands.ts')],
   [['status'], () => import('./resources/status.ts')],
   [['endpoint', 'admin', 'status'], () => import('./resources/endpoint.ts')],

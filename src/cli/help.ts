@@ -21,12 +21,12 @@ export const HELP_GROUPS: Readonly<Record<string, Readonly<Record<string, string
   Fleet: {
     'join-key, enroll': 'Create a join key, then enroll a device with it',
     'device, listener': 'List, approve, revoke and configure agents',
+    release: 'Sign a build; update agents in stages',
   },
   Observe: {
     'status, problem': 'See a summary of the cluster and what is wrong',
     'doctor, health': 'Diagnose a connection; probe a node or agent',
-    event: 'Read the audit log: who changed what, and when',
-    'request, capture': 'Watch requests live; record them',
+    'event, request, capture': 'Read the audit log; watch or record requests',
     'usage, limit, ban': 'See usage and limits; lift bans',
   },
   Operate: {

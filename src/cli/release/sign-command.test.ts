@@ -1,0 +1,105 @@
+import { hash } from 'node:crypto'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { jwtVerify } from 'jose'
+import { expect, onTestFinished, test } from 'vitest'
+import { parseUpdateKeys, verifyRelease } from '../../auth/release-signature.ts'
+import { DAY_MS } from '../../std/duration.ts'
+import { run } from '../run.ts'
+import { readSigningKey, signToken } from '../tokens/signing-key.ts'
+
+const BUNDLE = `#!/usr/bin/env node\nJSON.parse('{"version":"1.2.3"}')\n`
+
+async function piko(...argv: string[]) {
+  const output = { stdout: '', stderr: '' }
+  const code = await run(argv, {
+    env: {},
+    print: (text) => void (output.stdout += text),
+    warn: (text) => void (output.stderr += text),
+    setTitle: () => {},
+  })
+  return { code, ...output }
+}
+
+async function setUp(...keyFlags: string[]) {
+  const directory = mkdtempSync(join(tmpdir(), 'piko-release-'))
+  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const path = (name: string) => join(directory, name)
+  const read = (name: string) => readFileSync(path(name), 'utf8')
+  writeFileSync(path('piko.cjs'), BUNDLE)
+  for (const name of ['a', 'b'])
+    await piko('key', 'generate', path(name), '--public-key-file', path(`${name}.pub`), ...keyFlags)
+  const trySign = async (key: string, ...flags: string[]) =>
+    piko('release', 'sign', directory, '--key-file', path(key), ...flags)
+  const sign = async (key: string, ...flags: string[]) =>
+    (await trySign(key, ...flags)).stdout.trim()
+  const verify = async (signatures: string[], { version = '1.2.3', nowMs = Date.now() } = {}) =>
+    verifyRelease({ version, signatures }, parseUpdateKeys(read('a.pub')), nowMs)
+  return { path, read, trySign, sign, verify }
+}
+
+test.each([[[]], [['--algorithm=EdDSA', '--output=jwks']]])(
+  'a signature covers each Linux file of a release, with key flags %j',
+  async (keyFlags) => {
+    const { path, sign, verify } = await setUp(...keyFlags)
+    const name = 'piko_1.2.3_linux_arm64.tar.gz'
+    for (const file of [name, 'piko_1.2.3_darwin_arm64.tar.gz']) writeFileSync(path(file), 'tar')
+    const { files } = await verify(['not a JWS', await sign('b'), await sign('a')])
+    expect(files).toEqual([
+      { name: 'piko_1.2.3.cjs', platform: 'node', size: 54, sha256: hash('sha256', BUNDLE) },
+      { name, platform: 'linux-arm64', size: 3, sha256: hash('sha256', 'tar') },
+    ])
+  },
+)
+
+test('only an unchanged manifest from a pinned key is accepted', async () => {
+  const { read, sign, verify } = await setUp()
+  const signature = await sign('a')
+  const manifest = await verify([signature])
+  const [header, payload, proof] = signature.split('.')
+  const encode = (value: unknown) => Buffer.from(JSON.stringify(value)).toString('base64url')
+  const headerFields = JSON.parse(Buffer.from(header, 'base64url').toString())
+  const forgeries = [
+    await sign('b'),
+    [header, (await sign('a', '--ttl=60d')).split('.')[1], proof].join('.'),
+    [encode({ ...headerFields, alg: 'none' }), payload, ''].join('.'),
+    await signToken({ ...manifest }, await readSigningKey(read('a'))),
+  ]
+  await expect(verify(forgeries)).rejects.toMatchObject({ code: 'signature' })
+  await expect(verify([signature], { version: '2.0.0' })).rejects.toMatchObject({
+    code: 'signature',
+  })
+})
+
+test('a signature is not a valid access token for its key', async () => {
+  const { read, sign } = await setUp()
+  const [{ key }] = parseUpdateKeys(read('a.pub'))
+  await expect(jwtVerify(await sign('a'), key)).rejects.toMatchObject({ code: 'ERR_JWT_INVALID' })
+})
+
+test('a signature expires, and a later one replaces it', async () => {
+  const { sign, verify } = await setUp()
+  const signature = await sign('a')
+  const later = { nowMs: Date.now() + 31 * DAY_MS }
+  await expect(verify([signature], later)).rejects.toMatchObject({ code: 'expired' })
+  expect((await verify([signature, await sign('a', '--ttl=60d')], later)).version).toBe('1.2.3')
+})
+
+test('--pin-keys adds public keys to the manifest, and refuses a private key', async () => {
+  const { path, read, trySign, sign, verify } = await setUp()
+  expect((await verify([await sign('a', '--pin-keys', path('b.pub'))])).pin_keys).toBe(
+    read('b.pub'),
+  )
+  expect((await trySign('a', '--pin-keys', path('b'))).stderr).toContain('it is a private key')
+})
+
+test.each([
+  ['a', 'a shared secret', 'not a private key'],
+  ['piko.cjs', '<html>', 'is neither piko.cjs nor'],
+  ['piko_1.2.4_linux_x64.tar.gz', 'tar', 'both 1.2.3 and 1.2.4'],
+])('nothing is signed if %s contains "%s"', async (name, content, message) => {
+  const { path, trySign } = await setUp()
+  writeFileSync(path(name), content)
+  expect(await trySign('a')).toMatchObject({ stdout: '', stderr: expect.stringContaining(message) })
+})

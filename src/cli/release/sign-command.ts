@@ -1,0 +1,81 @@
+import { formatUpdateKeys, parseUpdateKeys, signRelease } from '../../auth/release-signature.ts'
+import { duration } from '../../config/schema/number-fields.ts'
+import { readValueFile } from '../../config/schema/secret-file.ts'
+import { section } from '../../config/schema/section.ts'
+import { text } from '../../config/schema/text-fields.ts'
+import { toError } from '../../std/errors.ts'
+import { type Command, definePlainCommand } from '../command.ts'
+import { ExitCode } from '../exit-code.ts'
+import { readSigningKey, type SigningKey } from '../tokens/signing-key.ts'
+import { UsageError } from '../usage.ts'
+import { describeBuild, describeRunningBuild } from './describe-build.ts'
+
+const signCommand = definePlainCommand({
+  words: ['release', 'sign'],
+  arguments: '[<build>]',
+  summary: 'Sign a build, so that devices accept it as an update',
+  description:
+    'Prints a signature for piko.cjs, for the directory that "make release" built, or by default ' +
+    'for this program. It covers the version and the hash of each file. The command needs no ' +
+    'network. Keep the key off the nodes: its holder can run code as root on every device that ' +
+    'pins it.',
+  examples: [
+    'piko release sign --key-file update.pem > piko.sig',
+    'piko release sign build/piko.cjs --key-file update.pem --ttl 7d > piko.sig',
+    'piko release sign --key-file update.pem --pin-keys new-update.pub > piko.sig',
+  ],
+  flags: section({
+    keyFile: text({
+      ifEmpty: 'refused',
+      help: 'Private key from "piko key generate". Use a key that signs nothing else. Required.',
+    }),
+    ttlMs: duration({
+      default: '30d',
+      min: '1s',
+      max: '366d',
+      help: 'How long devices accept the signature. An installed build keeps running after that.',
+    }),
+    pinKeys: text({
+      ifEmpty: 'refused',
+      help: 'File of public keys that replace all pinned keys on a device that installs the build.',
+    }),
+  }),
+  async run({ flags, positionals: [path], context }) {
+    if (flags.keyFile === '') throw new UsageError('--key-file is required')
+    const key = await readKeyFile('--key-file', flags.keyFile, readPrivateKey)
+    const keysToPin =
+      flags.pinKeys === ''
+        ? undefined
+        : formatUpdateKeys(await readKeyFile('--pin-keys', flags.pinKeys, parseUpdateKeys))
+    const build = path === undefined ? describeRunningBuild() : describeBuild(path)
+    const exp = Math.ceil((Date.now() + flags.ttlMs) / 1_000)
+    context.print(`${await signRelease({ ...build, exp, pin_keys: keysToPin }, key)}\n`)
+    const expiry = new Date(exp * 1_000).toISOString()
+    const fileLines = build.files.map(({ name, sha256 }) => `  ${sha256}  ${name}\n`).join('')
+    context.warn(`Signed ${build.version}. The signature expires at ${expiry}.\n${fileLines}`)
+    return ExitCode.ok
+  },
+})
+
+async function readKeyFile<Key>(
+  flag: string,
+  path: string,
+  parse: (keyText: string) => Key | Promise<Key>,
+): Promise<Key> {
+  const content = readValueFile(path)
+  // The path is not repeated, because it could be a pasted secret.
+  if ('refused' in content) throw new UsageError(`${flag}: the file ${content.refused}`)
+  try {
+    return await parse(content.text)
+  } catch (error) {
+    throw new UsageError(`${flag}: ${toError(error).message}`)
+  }
+}
+
+async function readPrivateKey(keyText: string): Promise<SigningKey> {
+  // With a shared secret, every device could sign updates for all others.
+  if (!keyText.includes('PRIVATE KEY')) throw new Error('it is not a private key in PEM')
+  return readSigningKey(keyText)
+}
+
+export const COMMANDS: readonly Command[] = [signCommand]
