@@ -45,6 +45,7 @@ import type {
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import type { Database } from '../database/database.ts'
 import type { ShareDomain } from '../hosts/share-domain.ts'
+import type { UpdateReports } from './update-reports.ts'
 
 /** The per-process services available to features. Each worker of a node has its own set. */
 export interface NodeServices {
@@ -125,7 +126,7 @@ export interface PrimaryServices {
     rows(): Iterable<SettingRow>
   }
   /** Hooks that one feature provides to other features. Available once all features are built. */
-  readonly features: Pick<FeatureComponents, 'endpointLabels' | 'isEventDurable'>
+  readonly features: Pick<FeatureComponents, 'endpointLabels' | 'isEventDurable' | 'updateReports'>
   portAccess(): readonly PortAccess[]
   /** Drains the node without stopping it. Returns a function that cancels the drain. */
   drain(): () => void
@@ -143,6 +144,8 @@ interface ExclusiveHooks {
   readonly endpointLabels?: EndpointLabels | undefined
   /** False while an endpoint event is still being saved or replicated. Primary process only. */
   readonly isEventDurable?: ((event: PikoEvent) => boolean) | undefined
+  /** Provides the update status of the cluster's devices. Primary process only. */
+  readonly updateReports?: UpdateReports | undefined
   /** Answers the CLI's queries on the upstream port. */
   readonly queries?: QueryRoutes
   /** Issues and verifies agent tokens on the upstream port. */

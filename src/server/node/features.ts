@@ -121,6 +121,7 @@ export class Features {
   readonly adminLogin: AdminLogin | undefined
   readonly endpointLabels: EndpointLabels | undefined
   readonly isEventDurable: FeatureComponents['isEventDurable']
+  readonly updateReports: FeatureComponents['updateReports']
   private readonly features: readonly FeatureComponents[]
 
   /** Builds the features and registers their hooks. `primary` is undefined in a worker. */
@@ -165,6 +166,7 @@ export class Features {
     this.adminLogin = getExclusiveHook(this.features, 'adminLogin')
     this.endpointLabels = getExclusiveHook(this.features, 'endpointLabels')
     this.isEventDurable = getExclusiveHook(this.features, 'isEventDurable')
+    this.updateReports = getExclusiveHook(this.features, 'updateReports')
   }
 
   tunnelOpened(tenantId: string, endpointId: string, tunnel: Tunnel): () => void {
