@@ -27,6 +27,7 @@ const EVENTS: Readonly<Partial<Record<EventType, EventDisplay>>> = {
   'agent.reenrolled': { tone: 'warning', text: 'was re-imaged and has a new key pair' },
   'agent.waiting': { tone: 'warning', text: 'is waiting for approval' },
   'agent.duplicated': { tone: 'warning', text: 'is running on several machines' },
+  'update.failed': { tone: 'warning', text: 'failed to install an update' },
   'port.opened': { tone: 'warning', text: 'had a TCP port opened' },
   'port.closed': { tone: 'idle', text: 'had a TCP port closed' },
   'certificate.expiring': { tone: 'warning', text: 'has a certificate that expires soon' },

@@ -13,6 +13,8 @@ const WRITABLE_RESOURCES = [
   'listener',
   'node',
   'port',
+  'release',
+  'rollout',
   'rule',
   'service',
   'tenant',
@@ -41,7 +43,8 @@ export const ADMIN_SCOPES: readonly string[] = [
   .filter((scope) => scope !== 'ban:read')
   .toSorted()
 
-const CLUSTER_RESOURCES = /^(?:ban|certificate|cluster|key|limit|listener|metrics|node|problem):/
+const CLUSTER_RESOURCES =
+  /^(?:ban|certificate|cluster|key|limit|listener|metrics|node|problem|release|rollout):/
 
 /** Whether the scope gives a token that is bound to a tenant nothing, or no write access. */
 export function isClusterWideScope(scope: string): boolean {

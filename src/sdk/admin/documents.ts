@@ -153,6 +153,7 @@ export interface PikoEvent {
     | 'agent.reenrolled'
     | 'agent.waiting'
     | 'agent.duplicated'
+    | 'update.failed'
     | 'port.opened'
     | 'port.closed'
     | 'certificate.expiring'

@@ -28,6 +28,7 @@ export const EVENT_TYPES = {
   'agent.waiting':
     'An agent is pending approval because it was re-imaged or its enrollment record was lost.',
   'agent.duplicated': 'The identity of an enrolled agent is in use on several machines.',
+  'update.failed': 'A device failed to install an update, and kept its previous version.',
   'port.opened': 'An operator opened a TCP port for an endpoint.',
   'port.closed':
     "An endpoint's TCP port was closed because an operator closed it, it expired, or its " +

@@ -10,6 +10,7 @@ import { enrollment } from '../features/agents/enrollment/enrollment.ts'
 import { backup } from '../features/backup/backup.ts'
 import { blocks } from '../features/blocks/blocks.ts'
 import { downloads } from '../features/downloads/downloads.ts'
+import { rollouts } from '../features/downloads/rollouts.ts'
 import { eventFeed } from '../features/event-feed/event-feed.ts'
 import {
   type EndpointLabels,
@@ -83,6 +84,7 @@ const FEATURES: readonly Feature[] = [
   tokenWarnings,
   enrollment,
   downloads,
+  rollouts,
   login,
   passwords,
   forwardAuth,

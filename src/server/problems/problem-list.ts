@@ -33,6 +33,10 @@ export const PROBLEM_CODES = {
   'certificate-expired': 'A certificate has expired or been revoked, and has not been replaced.',
   'certificate-missing': 'Piko failed to obtain the first ACME certificate for a host name.',
   'token-expiring': 'A long-lived admin, agent or client token is in use and expires soon.',
+  'update-failed': 'Devices failed to install the version of a rollout.',
+  'rollout-stalled':
+    'An unfinished rollout cannot continue, because a node does not serve its build, or its ' +
+    'signatures have expired or were withdrawn.',
   'tenant-key-shared':
     'A tenant shares a key with another tenant or a port, so they accept the same tokens.',
   'memory-only':
@@ -61,6 +65,8 @@ export const WARNING_CODES: ReadonlySet<string> = new Set([
     'quorum-at-risk',
     'rule-path-stripped',
     'port-allowlist-bypassed',
+    'update-failed',
+    'rollout-stalled',
   ] satisfies ProblemCode[]),
 ])
 

@@ -8,6 +8,7 @@ import { enrollAt, makeJoinKey, startEnrollingNode } from '../../support/piko/en
 import { send } from '../../support/http/http-client.ts'
 import { tryAccess } from '../../support/auth/try-access.ts'
 import { ENDPOINT, startServer } from '../../support/piko/piko.ts'
+import { makeRelease } from '../../support/piko/releases.ts'
 import { startListener } from '../../support/piko/sdk.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
@@ -19,8 +20,9 @@ test('the OpenAPI document is valid', async () => {
 })
 
 test('every API operation responds as the OpenAPI document specifies, across a two-node cluster', async () => {
+  const release = makeRelease()
   const nodes = (await startCluster(2, {
-    flags: ['--cluster.secret=a-secret-of-at-least-thirty-two-bytes'],
+    flags: ['--cluster.secret=a-secret-of-at-least-thirty-two-bytes', ...release.flags],
     yaml: 'proxy: {tcp_port_range: 21000-21999}',
   })) as [ClusterMember, ClusterMember]
   const url = `http://127.0.0.1:${nodes[1].addresses.upstream.port}`
@@ -180,6 +182,15 @@ test('every API operation responds as the OpenAPI document specifies, across a t
   expect(await api.get('getTenant', tenant)).toMatchObject({ keys: ['jwks'], source: 'api' })
   expect(await api.get('listTenants')).toMatchObject({ tenants: [{ id: 'acme' }] })
   expect(await api.get('deleteTenant', tenant)).toEqual({ id: 'acme', durable: false })
+
+  const { version } = await api.get('publishRelease', { body: { signature: await release.sign() } })
+  expect(await api.get('listReleases')).toMatchObject({ releases: [{ version, state: 'served' }] })
+  const canary = { params: { group: 'canary' } }
+  await api.get('setRollout', { ...canary, body: { percent: 10 } })
+  expect(await api.get('listRollouts')).toMatchObject({ rollouts: [{ version, percent: 10 }] })
+  for (const verb of ['get', 'pause', 'resume', 'retry', 'delete'])
+    await api.get(`${verb}Rollout`, canary)
+  await api.get('withdrawRelease', { params: { version } })
 
   const { records } = await api.get<{ records: object[] }>('exportRecords', { body: {} })
   expect(await api.get('importRecords', { body: { records } })).toMatchObject({ restored: 0 })

@@ -2,17 +2,24 @@ import { Readable } from 'node:stream'
 import type { LocalRequest, Reply } from '../../../net/edge/local-request.ts'
 import { ERROR_REPLIES, localReply, requestError } from '../../../net/http/local-reply.ts'
 import { DOWNLOAD_PATH, INSTALL_SCRIPT_PATH } from '../../../net/http/port-routes.ts'
+import { DEFAULT_UPDATE_GROUP, UPDATE_PATH } from '../../../protocol/updates.ts'
 import { normalizeHost } from '../../../std/host-name.ts'
+import { VERSION } from '../../../std/version.ts'
+import { createCallHandler } from '../../rpc/call.ts'
 import type { ServerConfig } from '../../settings.ts'
 import type { DownloadClient, DownloadRoute } from '../../tunnels/upstream-port.ts'
 import { defineFeature, type NodeServices } from '../feature.ts'
 import { DownloadLimits } from './download-limits.ts'
 import { formatChecksums, renderInstallScript } from './install-script.ts'
 import { type ProgramFile, ProgramFiles } from './program-files.ts'
+import { SERVED_BUILD_CALL, type ServedBuild } from './served-build.ts'
 import { CHECKSUMS_FILE, getDownloadUrl } from './settings.ts'
+import { buildUpdateOffer } from './update-offer.ts'
+import { RELEASE_SIGNATURE, ROLLOUT } from './update-records.ts'
 
 const COMMON_HEADERS = { 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' } as const
 const TEXT_HEADERS = { ...COMMON_HEADERS, 'content-type': 'text/plain; charset=utf-8' } as const
+const JSON_HEADERS = { ...COMMON_HEADERS, 'content-type': 'application/json' } as const
 
 const RETRY_AFTER_HEADER = { 'retry-after': '5' } as const
 const LIMIT_REPLIES = {
@@ -23,7 +30,7 @@ const LIMIT_REPLIES = {
   node: { ...requestError(503, 'too many downloads'), headers: RETRY_AFTER_HEADER },
 } as const
 
-/** Serves the Piko binaries and the install script, without authentication. */
+/** Serves the Piko binaries, the install script and update offers, without authentication. */
 class Downloads implements DownloadRoute {
   private readonly node: NodeServices
   private readonly files = new ProgramFiles()
@@ -52,8 +59,13 @@ class Downloads implements DownloadRoute {
     if (request.method !== 'GET' && request.method !== 'HEAD') {
       return { ...requestError(405, 'method not allowed'), headers: { allow: 'GET, HEAD' } }
     }
-    const files = await this.files.list(this.config.downloads.dir)
     const [path, query] = request.url.split('?')
+    if (path === UPDATE_PATH) {
+      const group = new URLSearchParams(query).get('group') ?? DEFAULT_UPDATE_GROUP
+      const offer = buildUpdateOffer(this.node.records, await this.describeBuild(), group)
+      return localReply(200, JSON_HEADERS, JSON.stringify(offer))
+    }
+    const files = await this.files.list(this.config.downloads.dir)
     if (path === INSTALL_SCRIPT_PATH) {
       const { nodeMirror } = this.config.downloads
       const script = renderInstallScript(url, formatChecksums(files), nodeMirror)
@@ -68,6 +80,16 @@ class Downloads implements DownloadRoute {
       return { ...notFoundReply, headers: COMMON_HEADERS }
     }
     return this.send(file, request, client.clientIp)
+  }
+
+  async describeBuild(): Promise<ServedBuild> {
+    const { enabled, dir } = this.config.downloads
+    const files = enabled ? await this.files.list(dir) : []
+    return {
+      nodeId: this.node.nodeId,
+      version: VERSION,
+      files: files.map(({ name, sha256 }) => ({ name, sha256 })),
+    }
   }
 
   /**
@@ -125,6 +147,11 @@ function getResumeOffset({ method, headers }: LocalRequest): number {
 export const downloads = defineFeature({
   build: (node) => {
     const route = new Downloads(node)
-    return { downloads: route, reload: (config) => void (route.config = config) }
+    return {
+      downloads: route,
+      recordKinds: [RELEASE_SIGNATURE, ROLLOUT],
+      handlers: [createCallHandler(SERVED_BUILD_CALL, async () => route.describeBuild())],
+      reload: (config) => void (route.config = config),
+    }
   },
 })

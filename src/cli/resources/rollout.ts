@@ -1,0 +1,142 @@
+import { section } from '../../config/schema/section.ts'
+import { text } from '../../config/schema/text-fields.ts'
+import type {
+  RolloutDetailDocument,
+  RolloutDocument,
+  WrittenRolloutDocument,
+} from '../../server/features/downloads/rollout-documents.ts'
+import {
+  type ApiCommand,
+  type ApiInvocation,
+  customCommand,
+  listCommand,
+  writeCommand,
+} from '../api/api-command.ts'
+import { type Collection, omitEmpty, type Route } from '../api/api-session.ts'
+import { formatCell } from '../api/text-table.ts'
+import type { Command } from '../command.ts'
+
+const ROLLOUTS: Collection<RolloutDocument> = {
+  command: 'rollout list',
+  route: 'GET /rollouts',
+  key: 'rollouts',
+  id: 'group',
+  columns: {
+    GROUP: 'group',
+    VERSION: 'version',
+    PERCENT: 'percent',
+    STATE: 'state',
+    DEVICES: ({ devices }) => devices.total,
+    SELECTED: ({ devices }) => devices.selected,
+    UPDATED: ({ devices }) => devices.updated,
+    FAILED: ({ devices }) => devices.failed,
+  },
+  optional: ['SELECTED'],
+}
+
+const GROUP_ARGUMENT = { arguments: '<group>', examples: ['canary'], of: ROLLOUTS } as const
+
+export const COMMANDS: readonly Command[] = [
+  customCommand({
+    ...GROUP_ARGUMENT,
+    name: 'rollout set',
+    summary: 'Update a percentage of the devices in a group',
+    description:
+      'Selected devices update at their next check. Raising the percentage keeps them selected, ' +
+      'and lowering it downgrades none. Publish a signature first, with "piko release publish". ' +
+      'Devices without --update-group are in the group "default".',
+    examples: ['canary --percent 100', 'default --percent 10 --version 1.2.3'],
+    flags: section({
+      percent: text({
+        required: true,
+        check: (value) =>
+          /^(?:100|\d{1,2})%?$/.test(value)
+            ? undefined
+            : 'percent must be a whole number from 0 to 100',
+        help: 'Percentage of the group to update, from 0 to 100.',
+      }),
+      version: text({
+        ifEmpty: 'refused',
+        help: 'Version to install, which all nodes must run. By default, their version.',
+      }),
+    }),
+    routes: ['PUT /rollouts/{group}'],
+    async run(invocation) {
+      const { percent, version } = invocation.flags
+      const body = omitEmpty({ percent: Number.parseInt(percent, 10), version })
+      await writeRollout(invocation, { route: 'PUT /rollouts/{group}', body, done: 'set' })
+    },
+  }),
+  listCommand(ROLLOUTS, { summary: 'List rollouts and their progress' }),
+  customCommand({
+    ...GROUP_ARGUMENT,
+    name: 'rollout get',
+    summary: "Show a rollout's devices by version, and its failures",
+    routes: ['GET /rollouts/{group}'],
+    run: printRollout,
+  }),
+  actionCommand('pause', 'paused', {
+    summary: 'Stop offering the update to a group',
+    description: 'Updates that have already started continue.',
+  }),
+  actionCommand('resume', 'resumed', { summary: 'Resume a paused rollout' }),
+  actionCommand('retry', 'will be retried on the devices where it failed', {
+    summary: 'Let devices retry an update that failed',
+    description: 'They try again at their next check, if the rollout still selects them.',
+  }),
+  writeCommand({
+    ...GROUP_ARGUMENT,
+    name: 'rollout delete',
+    summary: 'Delete a rollout',
+    description: 'Devices keep the version that they run.',
+    route: 'DELETE /rollouts/{group}',
+    done: 'rollout %s deleted',
+  }),
+].flat()
+
+function actionCommand(
+  verb: string,
+  done: string,
+  help: { readonly summary: string; readonly description?: string },
+): ApiCommand[] {
+  const route: Route = `POST /rollouts/{group}/${verb}`
+  return customCommand({
+    ...GROUP_ARGUMENT,
+    ...help,
+    name: `rollout ${verb}`,
+    routes: [route],
+    run: async (invocation) => writeRollout(invocation, { route, done }),
+  })
+}
+
+async function writeRollout(
+  { api, output }: Pick<ApiInvocation, 'api' | 'output'>,
+  { route, body, done }: { route: Route; body?: Record<string, unknown>; done: string },
+): Promise<void> {
+  const result = await api.call<WrittenRolloutDocument>(route, {
+    body,
+    headers: { prefer: 'changes' },
+  })
+  const outcome = result.changed ? done : 'already has these settings; nothing changed'
+  const view = { ...result, attempt: '', changed: '', devices: formatDevices(result) }
+  output.written(`rollout "${result.group}" ${outcome}`, output.isTable ? view : result)
+}
+
+async function printRollout({ api, output, context }: ApiInvocation): Promise<void> {
+  const rollout = await api.call<RolloutDetailDocument>('GET /rollouts/{group}')
+  const { failures, warnings, attempt: _, ...view } = rollout
+  for (const warning of warnings) context.warn(`warning: ${formatCell(warning)}\n`)
+  output.details(rollout, { ...view, devices: formatDevices(rollout) })
+  if (!output.isTable || rollout.devices.failed === 0) return
+  // A table would truncate the messages.
+  context.print('\nfailures:\n')
+  for (const { name, tenant_id: tenantId, reason, message } of failures)
+    output.line('  ', `${name}${tenantId && ` (tenant ${tenantId})`}: ${reason}: ${message}`)
+  const unlistedCount = rollout.devices.failed - failures.length
+  if (unlistedCount > 0) output.line('  ', `${unlistedCount} more; see "piko device list"`)
+}
+
+function formatDevices({ devices }: RolloutDocument): string {
+  const { total, selected, updated, pending, failed } = devices
+  return `${selected} of ${total} selected; ${updated} updated, ${pending} pending, ${failed} failed`
+}

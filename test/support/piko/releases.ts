@@ -1,0 +1,38 @@
+import { generateKeyPairSync, hash } from 'node:crypto'
+import { mkdtempSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { signRelease } from '../../../src/auth/release-signature.ts'
+import { VERSION } from '../../../src/std/version.ts'
+
+export const makeReleaseKey = () => generateKeyPairSync('ed25519').privateKey
+
+/** Creates a `downloads.dir` with one file, the flags that serve it, and a way to sign it. */
+export function makeRelease(content = 'a build') {
+  const dir = mkdtempSync(join(tmpdir(), 'release-'))
+  const name = `piko_${VERSION}_linux_x64.tar.gz`
+  const file = {
+    name,
+    platform: 'linux-x64',
+    size: content.length,
+    sha256: hash('sha256', content),
+  }
+  writeFileSync(join(dir, name), content)
+  writeFileSync(join(dir, 'checksums.txt'), `${file.sha256}  ${name}\n`)
+  const defaultKey = makeReleaseKey()
+  return {
+    dir,
+    flags: [
+      '--downloads.enabled',
+      `--downloads.dir=${dir}`,
+      '--upstream.public-url=https://127.0.0.1',
+    ],
+    sign: async (claims = {}, key = defaultKey) => {
+      const exp = Math.ceil(Date.now() / 1_000) + 3_600
+      return signRelease(
+        { version: VERSION, files: [file], exp, ...claims },
+        { key, algorithm: 'EdDSA' },
+      )
+    },
+  }
+}

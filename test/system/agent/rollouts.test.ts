@@ -1,0 +1,152 @@
+import { mkdtempSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { parseUpdateOffer, SIGNATURES_MAX, UPDATE_PATH } from '../../../src/protocol/updates.ts'
+import { formatHostPort } from '../../../src/std/host-port.ts'
+import { VERSION } from '../../../src/std/version.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { send } from '../../support/http/http-client.ts'
+import { startMember } from '../../support/piko/cluster.ts'
+import { makeRelease, makeReleaseKey } from '../../support/piko/releases.ts'
+import { atNode, runPiko } from '../../support/piko/run-piko.ts'
+import { TestCa } from '../../support/tls/certificates.ts'
+
+/** Release signatures and rollouts, from the CLI to the offer that a device receives. */
+
+const ca = new TestCa()
+const YAML = JSON.stringify({
+  upstream: { tls: ca.issue({ names: ['IP:127.0.0.1'] }) },
+  cluster: { secret: 'a-secret-of-at-least-thirty-two-bytes' },
+})
+
+async function start(release = makeRelease(), flags = [], id = 'n1') {
+  const node = await startMember(id, [...release.flags, ...flags], YAML)
+  const piko = async (line) => runPiko(`${line} ${atNode(node)}`)
+  return {
+    node,
+    release,
+    piko,
+    api: new ApiClient(node),
+    async publish(signature = release.sign()) {
+      writeFileSync(join(release.dir, 'piko.sig'), `${await signature}\r\n`)
+      return piko(`release publish ${release.dir}/piko.sig`)
+    },
+    async offer(group = 'canary') {
+      const path = `${UPDATE_PATH}?group=${group}`
+      const { body } = await send(node.addresses.upstream, { path, tls: { ca: ca.pem } })
+      return parseUpdateOffer(JSON.parse(String(body)))
+    },
+    async addPeer(peerRelease = release) {
+      const peer = await start(
+        peerRelease,
+        ['--cluster.join', formatHostPort(node.addresses.gossip)],
+        'n2',
+      )
+      await node.log.logged('node advertised an address', 2)
+      return peer
+    },
+  }
+}
+
+/** Restores the node's own backup, with changes to the values of one record kind. */
+async function restoreWith(api, kind, change) {
+  const { records } = await api.get('exportRecords', { body: {} })
+  for (const record of records) if (record.kind === kind) Object.assign(record.value, change)
+  await api.get('importRecords', { body: { records, overwrite: true } })
+}
+
+test("each rollout command changes the group's offer on another node", async () => {
+  const { piko, publish, release, addPeer, api } = await start()
+  const { offer } = await addPeer()
+  expect((await piko('rollout set canary --percent 10')).stderr).toContain('no published signature')
+  const signature = await release.sign()
+  expect((await publish(signature)).stdout).toContain('published')
+  expect((await publish(signature)).stdout).toContain('nothing changed')
+  for (const [line, output, percent, attempt] of [
+    [`set canary --percent 10 --version ${VERSION}`, 'no known device', 10, 0],
+    ['set canary --percent 10%', 'nothing changed', 10, 0],
+    ['set canary', 'percent', 10, 0],
+    ['set canary --percent 101', 'from 0 to 100', 10, 0],
+    ['set canary --percent 50 --version 99.0.0', `serves ${VERSION}, not 99.0.0`, 10, 0],
+    ['set Canary --percent 50', 'lowercase', 10, 0],
+    ['pause canery', 'did you mean "canary"', 10, 0],
+    ['retry canary', 'retried', 10, 1],
+    ['pause canary', 'paused', 0, 1],
+    ['pause canary', 'nothing changed', 0, 1],
+    ['set canary --percent 100', 'still paused', 0, 1],
+    ['resume canary', 'resumed', 100, 1],
+    ['set canary --percent 0', 'set', 0, 1],
+    ['delete canary', 'deleted', 0, 0],
+    ['resume canary', 'has no rollout', 0, 0],
+  ]) {
+    const { stdout, stderr } = await piko(`rollout ${line}`)
+    expect(stdout + stderr).toContain(output)
+    await expect
+      .poll(offer)
+      .toEqual({ version: VERSION, signatures: [signature], percent, attempt })
+    expect(await offer('default')).toMatchObject({ percent: 0 })
+  }
+  const { events } = await api.get('listEvents', { query: { types: 'admin.action' } })
+  expect(events.find(({ data }) => data.operation === 'resumeRollout')).toMatchObject({
+    subject: 'canary',
+    data: { changes: [{ before: { paused: true }, after: { paused: false } }] },
+  })
+})
+
+test('publishing refuses unusable signatures, and limits their number and size', async () => {
+  const { piko, publish, release, offer } = await start()
+  for (const [signature, error] of [
+    [makeReleaseKey().export({ type: 'pkcs8', format: 'pem' }), 'nothing was sent'],
+    [release.sign({ exp: 1 }), 'expired at 1970'],
+    [release.sign({ version: '99.0.0' }), `the nodes serve ${VERSION}`],
+    [makeRelease('another build').sign(), 'other hashes'],
+  ])
+    expect((await publish(signature)).stderr).toContain(error)
+  await publish()
+  for (let count = 2; count <= SIGNATURES_MAX + 1; count++) {
+    const { code } = await publish(release.sign({}, makeReleaseKey()))
+    expect(code).toBe(count > SIGNATURES_MAX ? 1 : 0)
+  }
+  expect((await publish(release.sign({ pin_keys: 'k' }))).code).toBe(0)
+  expect((await publish(release.sign({ pin_keys: 'k'.repeat(5_000) }))).stderr).toContain(
+    'in total',
+  )
+  const [{ key }] = JSON.parse((await piko('release list --json')).stdout)
+  await piko(`release withdraw ${VERSION} --key ${key}`)
+  await expect.poll(async () => (await offer()).signatures).toHaveLength(SIGNATURES_MAX - 1)
+  await piko(`release withdraw ${VERSION}`)
+  await expect.poll(offer).toMatchObject({ signatures: [] })
+})
+
+test('while a node serves another build, a rollout can only be lowered or paused', async () => {
+  const { piko, publish, addPeer } = await start()
+  await publish()
+  await piko('rollout set canary --percent 10')
+  const { offer } = await addPeer(makeRelease('another build'))
+  expect(await offer()).toMatchObject({ percent: 0 })
+  expect((await piko('rollout set canary --percent 11')).stderr).toMatch(/failed.*node n2 serves/)
+  expect((await piko('rollout set canary --percent 9')).code).toBe(0)
+  expect((await piko('rollout pause canary')).code).toBe(0)
+  expect((await piko('rollout resume canary')).code).toBe(1)
+})
+
+test('a rollout survives a restart, but selects nobody for a newer build or after expiry', async () => {
+  const flags = [`--state-dir=${mkdtempSync(join(tmpdir(), 'rollouts-'))}`]
+  const first = await start(makeRelease(), flags)
+  await first.publish()
+  await first.piko('rollout set canary --percent 100')
+  await first.node.stop()
+  const { piko, api, offer, release } = await start(first.release, flags)
+  expect(await offer()).toMatchObject({ percent: 100 })
+
+  await restoreWith(api, 'rollout', { version: '0.0.1' })
+  await expect.poll(offer).toMatchObject({ version: VERSION, percent: 0 })
+  expect((await piko('rollout list')).stdout).toContain('not-served')
+  await piko('rollout set canary --percent 5')
+  await expect.poll(offer).toMatchObject({ percent: 5 })
+
+  await restoreWith(api, 'release-signature', { jws: await release.sign({ exp: 1 }) })
+  await expect.poll(offer).toMatchObject({ percent: 0 })
+  expect((await piko('rollout get canary')).stderr).toContain('only expired signatures')
+})
