@@ -56,6 +56,7 @@ import { parseServiceAddress } from './service/service-address.ts'
 import type { ServiceAddress } from './service/service-address.ts'
 import { TcpListener } from './tcp-listener.ts'
 import { ListenerShutdown } from './listener-shutdown.ts'
+import { UpdateStatusFile } from './update-status-file.ts'
 
 const TCP_FEATURES = ['connection-per-stream', 'confirms-connections'] as const
 const HTTP_FEATURES = ['connection-id', 'returns-spans', 'reset-codes', 'late-trailers'] as const
@@ -119,6 +120,7 @@ export class Agent implements Reloadable<AgentConfig> {
   private readonly enrolledAgent: EnrolledAgent | undefined
   private readonly stopController = new AbortController()
   private readonly tracing: AgentTracing | undefined
+  private readonly updateStatus: UpdateStatusFile | undefined
   private readonly resolvers: NetworkResolvers
   private readonly listeners: ListenerSet
   private readonly tunnelMetrics: AgentMetrics
@@ -149,6 +151,7 @@ export class Agent implements Reloadable<AgentConfig> {
       config.stateDir === '' ? undefined : createEnrolledAgent(config, connectOptions)
     const { metrics } = this
     this.tracing = AgentTracing.fromConfig(config.tracing, { metrics, logger })
+    this.updateStatus = UpdateStatusFile.fromEnvironment(logger)
     this.resolvers = new NetworkResolvers(logger.child('listener'))
     this.listeners = new ListenerSet({
       create: (listener, handler) => this.createListener(listener, handler),
@@ -294,6 +297,7 @@ export class Agent implements Reloadable<AgentConfig> {
     progress.stop()
     this.listeners.close()
     this.resolvers.close()
+    this.updateStatus?.close()
     this.stopController.abort()
     await this.tracing?.spanExporter.close()
     await this.metricsServer.close()
@@ -455,6 +459,7 @@ export class Agent implements Reloadable<AgentConfig> {
         resume && outageTimeoutMs > 0 ? this.tunnelMetrics.getResumeCounter(endpointId) : undefined,
       windowBytesMax: maxWindowSize,
       outageTimeoutMs,
+      updateStatus: this.updateStatus,
       announcement: buildAnnouncementHeaders({
         outageTimeoutMs,
         listenerId,

@@ -176,6 +176,9 @@ export const NODE_FEATURES = {
   'revokes-accounts':
     'The node also applies a `revocation` record with the key `sub:<name>` to the tokens of the ' +
     'account with that name.',
+  'update-status':
+    'The node reads `x-piko-update-status` in a tunnel handshake, and accepts status streams ' +
+    'from listeners that sent it. The oldest node with this feature reports new update failures.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type AgentFeature = keyof typeof AGENT_FEATURES

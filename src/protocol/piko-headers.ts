@@ -103,6 +103,8 @@ export const REPLACES_TUNNEL_HEADER = 'x-piko-moves'
 export const PROBE_HEADER = 'x-piko-probe'
 /** Earlier tunnels that the listener has lost, for their nodes to close (lost-tunnels.ts). */
 export const LOST_TUNNELS_HEADER = 'x-piko-lost'
+/** The status of an agent's automatic updates (update-status.ts). */
+export const UPDATE_STATUS_HEADER = 'x-piko-update-status'
 
 // Node → listener, in the tunnel handshake response.
 

@@ -2,7 +2,10 @@ import { flag } from '../../config/schema/number-fields.ts'
 import { section, list } from '../../config/schema/section.ts'
 import { text, choice } from '../../config/schema/text-fields.ts'
 import { labelList } from '../../net/label-settings.ts'
-import type { ListedAgentDocument } from '../../server/features/agents/directory/agent-operations.ts'
+import type {
+  AgentVersionsDocument,
+  ListedAgentDocument,
+} from '../../server/features/agents/directory/agent-operations.ts'
 import { getCommand, listCommand, writeCommand } from '../api/api-command.ts'
 import { type Collection, FULL_PAGE, omitEmpty } from '../api/api-session.ts'
 import { IN_TENANT, searchFilter, tenantFilter, tenantFlag } from '../api/scope-flags.ts'
@@ -22,11 +25,38 @@ export const DEVICES: Collection<ListedAgentDocument> = {
     ENROLLED: ({ enrollment }) => (enrollment ? 'yes' : 'no'),
     'LAST SEEN': 'last_seen',
     VERSION: 'version',
+    GROUP: ({ update }) => update?.group,
+    'FAILED UPDATE': ({ update }) =>
+      update?.failure && `${update.failure.version} (${update.failure.reason})`,
     ADDRESS: 'address',
     LABELS: 'labels',
     ENDPOINTS: 'endpoints',
   },
-  optional: ['ENROLLED', 'LAST SEEN', 'VERSION', 'ADDRESS', 'ENDPOINTS', 'LABELS'],
+  optional: [
+    'ENROLLED',
+    'LAST SEEN',
+    'VERSION',
+    'GROUP',
+    'FAILED UPDATE',
+    'ADDRESS',
+    'ENDPOINTS',
+    'LABELS',
+  ],
+}
+
+const VERSIONS: Collection<AgentVersionsDocument['versions'][number]> = {
+  command: 'device versions',
+  route: 'GET /agent-versions',
+  key: 'versions',
+  label: 'devices',
+  id: 'version',
+  columns: {
+    VERSION: 'version',
+    GROUP: 'group',
+    ONLINE: 'online',
+    OFFLINE: 'offline',
+    FAILED: 'failed',
+  },
 }
 
 const ONE_DEVICE = { arguments: '<name>', examples: ['pump-17'], of: DEVICES, ...IN_TENANT }
@@ -39,7 +69,7 @@ export const COMMANDS: readonly Command[] = [
       'A device without a connection is "gone", and a revoked one is "removed". ' +
       'To enroll a device, use "piko join-key create". An agent that uses a token instead is ' +
       'listed under its self-reported name. --search matches names, versions, platforms, ' +
-      'addresses, labels (region=eu) and endpoints.',
+      'addresses, labels (region=eu), endpoints, update-group=<group> and update-failed.',
     examples: ['', '--state gone --search fleet=pumps'],
     flags: section({
       search: searchFilter,
@@ -49,6 +79,15 @@ export const COMMANDS: readonly Command[] = [
       }),
     }),
     query: ({ search: q, ...query }) => ({ q, ...query }),
+  }),
+  listCommand(VERSIONS, {
+    summary: 'Count devices by version and update group',
+    description:
+      'An offline device counts under the version that it last ran. A device without a group ' +
+      'has no automatic updates. FAILED counts the devices whose latest update failed.',
+    examples: [''],
+    flags: section({ tenant: tenantFilter }),
+    query: ({ tenant }) => ({ tenant }),
   }),
   getCommand({
     ...ONE_DEVICE,

@@ -5,6 +5,7 @@ import {
   HOSTS_HEADER,
   KEEP_ALIVE_HEADER,
   REPLACES_TUNNEL_HEADER,
+  UPDATE_STATUS_HEADER,
   WANTS_NODES_HEADER,
 } from '../../protocol/piko-headers.ts'
 import type { ListenerTunnelOptions } from './listener-tunnel-options.ts'
@@ -49,7 +50,14 @@ export class HandshakeHeaders {
     extraTunnelCount: number | undefined,
     isReplacement = this.isReplacement,
   ): Record<string, string> {
-    const { announcement, hosts = [], wantsNodes, siblings, keepAliveMs } = this.options
+    const {
+      announcement,
+      hosts = [],
+      wantsNodes,
+      siblings,
+      keepAliveMs,
+      updateStatus,
+    } = this.options
     const avoidedNodes = this.nextAvoidedNodes(
       extraTunnelCount === undefined ? (siblings?.() ?? []) : [],
     )
@@ -60,6 +68,7 @@ export class HandshakeHeaders {
       ...(isReplacement && { [REPLACES_TUNNEL_HEADER]: '1' }),
       ...(hosts.length > 0 && { [HOSTS_HEADER]: hosts.join(', ') }),
       ...(isSlowKeepAlive(keepAliveMs) && { [KEEP_ALIVE_HEADER]: keepAliveMs.toFixed(0) }),
+      ...(updateStatus && { [UPDATE_STATUS_HEADER]: updateStatus.report }),
       ...announcement,
       // Older nodes ignore the announcement, and infer make-before-break support from this header.
       [CLIENT_HEADER]: 'js',

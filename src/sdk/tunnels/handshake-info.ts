@@ -60,6 +60,8 @@ export const NO_HANDSHAKE_INFO: HandshakeInfo = {
 
 /** The handshake result of one dial. The fields keep their defaults if there was no response. */
 export interface DialResult {
+  /** The update status that the handshake carried. */
+  updateReport?: string | undefined
   /** Information about the node that accepted the handshake. */
   nodeInfo: HandshakeInfo
   /** Whether the response came from a node rather than a proxy in front of it. */

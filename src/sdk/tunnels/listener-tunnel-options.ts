@@ -8,6 +8,7 @@ import type { DialQueue } from './dial-queue.ts'
 import type { HandshakeInfo } from './handshake-info.ts'
 import type { NodeWaitList } from './node-wait.ts'
 import type { TokenFallback } from './token-fallback.ts'
+import type { UpdateStatusSource } from './update-status-sender.ts'
 import type { PikoError } from '../connect/piko-error.ts'
 
 export interface ListenerTunnelOptions extends ConnectTarget {
@@ -55,6 +56,8 @@ export interface ListenerTunnelOptions extends ConnectTarget {
   readonly hosts?: readonly string[] | undefined
   /** A feature that the node must support. Otherwise the tunnel is closed and dialled again. */
   readonly requiredFeature?: NodeFeature | undefined
+  /** Set if the agent has automatic updates. */
+  readonly updateStatus?: UpdateStatusSource | undefined
   /** The handshake headers that announce the listener to nodes. */
   readonly announcement?: Readonly<Record<string, string>>
 }

@@ -1,6 +1,10 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { NO_FEATURES, type Features, type NodeFeature } from '../../protocol/features.ts'
-import { OTHER_NODES_HEADER, PROBE_HEADER } from '../../protocol/piko-headers.ts'
+import {
+  OTHER_NODES_HEADER,
+  PROBE_HEADER,
+  UPDATE_STATUS_HEADER,
+} from '../../protocol/piko-headers.ts'
 import { TunnelSignal } from '../../protocol/tunnel-signal.ts'
 import type { Session } from '../../yamux/session.ts'
 import { MuxConnection } from '../../mux/mux-connection.ts'
@@ -31,6 +35,7 @@ import { retireSession, RetiredSessions } from './retired-sessions.ts'
 import { TokenRenewal } from './token-renewal.ts'
 import type { ListenerTunnelOptions, ListenerTunnelHandler } from './listener-tunnel-options.ts'
 import { TunnelRotation, type DialFailure } from './tunnel-rotation.ts'
+import { UpdateStatusSender } from './update-status-sender.ts'
 import { UpstreamCountQuery } from './upstream-count-query.ts'
 import { isSlowKeepAlive } from '../../protocol/idle-keep-alive.ts'
 import { createBalancingDialer } from '../../net/socket/socket-dialer.ts'
@@ -285,6 +290,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   ): Promise<PikoError | undefined> {
     const { requiredFeature, tokenFallback, checkDial } = this.options
     const lossReport = this.lostSessions.buildReport()
+    result.updateReport = headers[UPDATE_STATUS_HEADER]
     try {
       if (checkDial !== undefined) await checkDial().then(() => signal.throwIfAborted())
       const target = { ...this.options, ...overrides }
@@ -458,6 +464,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     const { features, renewInMs } = result.nodeInfo
     const { peerAddress } = transport
     transport.setKeepsProcessAlive(this.keepsProcessAlive)
+    let statusSender: UpdateStatusSender | undefined
     let renewal: TokenRenewal | undefined
     const getRenewal = (): TokenRenewal =>
       (renewal ??= new TokenRenewal(conn, this.options, features.has('issues-tokens')))
@@ -484,6 +491,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
         },
         closed: (error) => {
           renewal?.stop()
+          statusSender?.stop()
           this.onSessionClosed(conn, error)
         },
       },
@@ -496,6 +504,9 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
       },
     )
     if (Number.isFinite(renewInMs)) getRenewal().schedule(renewInMs)
+    const { updateStatus } = this.options
+    if (updateStatus !== undefined && features.has('update-status'))
+      statusSender = new UpdateStatusSender(conn, updateStatus, result.updateReport)
     this.lostSessions.onOpened(conn, result.nodeInfo)
     return conn
   }

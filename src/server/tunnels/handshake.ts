@@ -1,7 +1,12 @@
 import { isIP } from 'node:net'
 import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
 import { parseHosts } from '../../protocol/claimed-hosts.ts'
-import { HOSTS_HEADER, KEEP_ALIVE_HEADER, RESUME_KEY_HEADER } from '../../protocol/piko-headers.ts'
+import {
+  HOSTS_HEADER,
+  KEEP_ALIVE_HEADER,
+  RESUME_KEY_HEADER,
+  UPDATE_STATUS_HEADER,
+} from '../../protocol/piko-headers.ts'
 import { findCredentials, type Credentials } from '../../auth/credentials.ts'
 import { DENIALS, denyEndpoint } from '../../auth/denial.ts'
 import { allowsEndpoint } from '../../auth/grant.ts'
@@ -53,6 +58,8 @@ export interface Registration extends AdmittedToken {
   readonly tenantId: string
   /** Whether the listener renews its token over the open tunnel. */
   readonly supportsTokenRenewal: boolean
+  /** The encoded update status. Undefined unless the agent has automatic updates. */
+  readonly updateReport: string | undefined
   /** The client IP, as reported by trusted proxies. */
   readonly clientIp: string
   /** The client's source port, or 0 behind a proxy that reports only the IP. */
@@ -212,6 +219,7 @@ export class Handshake {
       routeKey,
       tenantId,
       ...token,
+      updateReport: request.headers[UPDATE_STATUS_HEADER]?.toString(),
       supportsTokenRenewal:
         (announcement.features.has('renews-token') && Number.isFinite(token.expiresAtMs)) ||
         (announcement.features.has('renews-on-request') && token.grant?.keyLease !== undefined),

@@ -24,6 +24,7 @@ import type { TunnelSessionConfig } from './tunnel-session-config.ts'
 import { TunnelToken, type AdmittedToken, type TunnelTokenHandler } from './tunnel-token.ts'
 import { Tunnel, type TunnelHandler } from './tunnel.ts'
 import type { RestartHolds } from './restart-holds.ts'
+import { type UpdateStatusHandler, UpdateStatusReceiver } from './update-status-receiver.ts'
 
 /** Receives tunnel open and close notifications, for features such as usage accounting. */
 export interface TunnelUsage {
@@ -101,7 +102,7 @@ export class TunnelContext {
  * find it. If a tunnel was deregistered while unresponsive, the registrations in the `presence` row
  * are not restored on recovery, since its listener has another tunnel.
  */
-class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
+class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler, UpdateStatusHandler {
   private readonly host: TunnelContext
   private readonly registration: Registration
   /** The log fields for every message about this tunnel. */
@@ -136,6 +137,9 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     this.releaseNodeSlot = limits.opened(clientIp)
     this.release = registration.release
     this.token = new TunnelToken(registration, registration.supportsTokenRenewal, this)
+    const { updateReport } = registration
+    const updates =
+      updateReport === undefined ? undefined : new UpdateStatusReceiver(updateReport, this)
     this.tunnel = new Tunnel(transport, this, {
       runtime,
       requests: host.requests,
@@ -147,7 +151,8 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
       config: sessionConfig,
       keepAliveMs: registration.keepAliveMs,
       outageTimeoutMs: host.options.outageTimeoutMs,
-      acceptsStreams: registration.supportsTokenRenewal,
+      updates,
+      acceptsStreams: registration.supportsTokenRenewal || updates !== undefined,
       tokenExpiresAtMs: registration.expiresAtMs,
       tenantId,
       hosts: registration.hosts,
@@ -243,7 +248,12 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   }
 
   accepted(stream: Stream): void {
-    this.token.accepted(stream)
+    const receiver = this.tunnel.updates ?? this.token
+    receiver.accepted(stream)
+  }
+
+  onRenewalMessage(stream: Stream, message: string): void {
+    this.token.accepted(stream, message)
   }
 
   check(authorization: string): ReturnType<TunnelTokenHandler['check']> {

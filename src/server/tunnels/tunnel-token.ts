@@ -12,8 +12,8 @@ import type { Stream } from '../../yamux/session.ts'
 import { getRenewalDelayMs, TokenExpiry, type TokenSchedule } from './token-expiry.ts'
 import type { UpstreamError } from './upstream-errors.ts'
 
-/** The timeout for receiving a renewed token. */
-const RECEIVE_TIMEOUT_MS = 30_000
+/** The timeout for receiving a message on a stream that the listener has opened. */
+export const RECEIVE_TIMEOUT_MS = 30_000
 
 /** A token that has passed the handshake's checks. */
 export interface AdmittedToken extends TokenSchedule {
@@ -65,8 +65,8 @@ export class TunnelToken {
     this.expiry = this.watch(schedule)
   }
 
-  /** Handles a renewal stream that the listener has opened. */
-  accepted(stream: Stream): void {
+  /** Handles a renewal stream that the listener has opened. Pass `message` if already read. */
+  accepted(stream: Stream, message?: string): void {
     // Listeners must wait RENEWAL_INTERVAL_MIN_MS between renewals. Enforce only half of that,
     // since their timers may fire early.
     const isRenewalTooSoon = performance.now() - this.lastResponseAtMs < RENEWAL_INTERVAL_MIN_MS / 2
@@ -75,6 +75,7 @@ export class TunnelToken {
       return this.handler.onProtocolViolation()
     }
     this.state = 'busy'
+    if (message !== undefined) return this.read(stream, message)
     this.receiveTimer = setTimeout(
       () => this.refuse(stream, 'timed out waiting for the token'),
       RECEIVE_TIMEOUT_MS,

@@ -18,6 +18,7 @@ import { GoAwayCode } from '../../yamux/frame.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import type { LocalUpstream, StreamKind } from '../upstreams/upstream.ts'
 import type { TunnelSessionConfig } from './tunnel-session-config.ts'
+import type { UpdateStatusReceiver } from './update-status-receiver.ts'
 import { isSlowKeepAlive } from '../../protocol/idle-keep-alive.ts'
 import { IDLE_PING_TIMEOUT_MS } from '../../yamux/keep-alive.ts'
 
@@ -98,6 +99,8 @@ export interface TunnelOptions {
   readonly remoteAddress: string
   readonly announcement: AgentAnnouncement
   readonly resumeAddress: string | undefined
+  /** Undefined unless the agent has automatic updates. */
+  readonly updates: UpdateStatusReceiver | undefined
   /** Counts the requests forwarded to the listener. */
   readonly requests: Counter
   /**
@@ -150,6 +153,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   readonly announcement: AgentAnnouncement
   readonly listenerId: string
   readonly resumeAddress: string | undefined
+  readonly updates: UpdateStatusReceiver | undefined
   readonly openedAtMs = performance.now()
   /** The tunnel id, unique across the cluster. */
   readonly id = randomBytes(ID_BYTES).toString('hex')
@@ -188,6 +192,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     this.listenerId =
       options.announcement.listenerId || randomBytes(LISTENER_ID_BYTES).toString('hex')
     this.resumeAddress = options.resumeAddress
+    this.updates = options.updates
     this.routeKey = routeKey
     this.remoteAddress = remoteAddress
     this.isMakeBeforeBreak = isMakeBeforeBreak

@@ -73,6 +73,7 @@ test('every API operation responds as the OpenAPI document specifies, across a t
   })
   const listed = { ...agent, state: 'online', endpoints: [ENDPOINT], nodes: ['n2'] }
   expect(await api.get('listAgents')).toMatchObject({ agents: [listed], total: 1 })
+  expect(await api.get('listAgentVersions')).toMatchObject({ versions: [{ group: '', online: 1 }] })
   expect(await api.get('getAgent', { params: { name: 'vm1' } })).toMatchObject(listed)
   const params = { id: detail.connected[0]?.id ?? '' }
   expect(await api.get('getTunnel', { params })).toMatchObject(tunnel)

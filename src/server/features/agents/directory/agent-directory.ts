@@ -1,5 +1,6 @@
 import { SYSTEM_TIMERS } from '../../../../net/loop/timers.ts'
 import { describeError } from '../../../../std/errors.ts'
+import { isReservedName } from '../../../../std/reserved-name.ts'
 import { formatTimestamp } from '../../../admin/api/schema.ts'
 import { defineCall, createCallHandler } from '../../../rpc/call.ts'
 import { gather } from '../../../rpc/gather.ts'
@@ -12,6 +13,7 @@ import {
   type PrimaryServices,
   defineFeature,
 } from '../../feature.ts'
+import type { FailedDevice, UpdateReports } from '../../update-reports.ts'
 import {
   getAgentRecord,
   CANDIDATE_RECORD,
@@ -26,6 +28,7 @@ import {
   type AgentSearch,
   type AgentLookup,
   type AgentsDocument,
+  type AgentVersionsDocument,
   type ListedAgentDocument,
   AGENT_LIST_OPERATIONS,
 } from './agent-operations.ts'
@@ -37,6 +40,7 @@ import { LocalAgents } from './local-agents.ts'
 import { LastSeenSaver } from './last-seen-saver.ts'
 import { LAST_SEEN, getListenerEndpoint, splitAgentDirectoryId } from './last-seen.ts'
 import { findUnreachableEndpoints, REACHABILITY_CALL } from './service-reachability.ts'
+import { countVersions, summarizeUpdates, toFailedDevice } from './update-summary.ts'
 
 /**
  * RPC that fetches the round-trip times (RTTs) of the agents on one page of search results. RTTs
@@ -105,6 +109,15 @@ class AgentDirectory implements AgentLookup {
     recordHandler(LAST_SEEN, (key) => this.onRecordChanged(key)),
   ]
   readonly endpointLabels: EndpointLabels
+  readonly updateReports: UpdateReports = {
+    summarize: async (group) => {
+      await this.refreshFromFeeds()
+      const summary = await summarizeUpdates(this.agents, group)
+      return { ...summary, missingNodes: this.feedReader.missingNodes }
+    },
+    onFailure: (listener) => void this.failureListeners.push(listener),
+  }
+  private readonly failureListeners: ((device: FailedDevice) => void)[] = []
   private readonly node: NodeServices
   private readonly primary: PrimaryServices | undefined
   private readonly localAgents = new LocalAgents()
@@ -123,6 +136,7 @@ class AgentDirectory implements AgentLookup {
     this.node = node
     this.primary = primary
     this.agents = new AgentTable(node.config.admin.rememberGoneMs)
+    this.agents.onUpdateFailure = (row) => this.onUpdateFailure(row)
     this.feedReader = new FeedReader(node.table, node.calls, this.agents)
     this.lastSeenSaver = new LastSeenSaver(this.agents, node.records)
     this.duplicateDetector = new DuplicateDetector(node, this.agents)
@@ -134,7 +148,9 @@ class AgentDirectory implements AgentLookup {
     this.endpointLabels = createEndpointLabels({ agents: this.agents, table, tenants, refresh })
   }
 
-  tunnelOpened(_tenantId: string, _endpointId: string, tunnel: Tunnel): () => void {
+  tunnelOpened(_tenantId: string, endpointId: string, tunnel: Tunnel): () => void {
+    // A share is not a device, so its owner must not be able to raise a rollout problem.
+    if (this.node.config.sharing.enabled && isReservedName(endpointId)) tunnel.updates?.ignore()
     return this.localAgents.addTunnel(tunnel)
   }
 
@@ -173,6 +189,18 @@ class AgentDirectory implements AgentLookup {
     await this.refreshFromFeeds()
     const [result] = await this.toDocuments(ids.flatMap((id) => this.agents.get(id) ?? []))
     return result && { ...result, missing_nodes: this.feedReader.missingNodes }
+  }
+
+  async countVersions(tenant: string | undefined): Promise<AgentVersionsDocument> {
+    await this.refreshFromFeeds()
+    const counts = await countVersions(this.agents, tenant)
+    return { ...counts, missing_nodes: this.feedReader.missingNodes }
+  }
+
+  private onUpdateFailure(row: AgentRow): void {
+    if (this.primary?.nodeOrder.findOldestWithFeature('update-status') !== this.node.nodeId) return
+    const device = toFailedDevice(row)
+    if (device !== undefined) for (const listener of this.failureListeners) listener(device)
   }
 
   private onRecordChanged(key: string): void {
@@ -264,7 +292,7 @@ class AgentDirectory implements AgentLookup {
     unreachable: ReadonlySet<string> | undefined,
   ): ListedAgentDocument {
     const { tenantId, record, presences, lastKnown } = row
-    const { version = '', platform = '', address = '', listeners = [] } = row.lastSeen ?? {}
+    const { version = '', platform = '', address = '', listeners = [], update } = row.lastSeen ?? {}
     const pendingApproval = record?.state === 'pending' ? record.waiting : undefined
     const labels = row.getLabels(listeners)
     const lastSeenAtMs = Math.max(
@@ -288,6 +316,7 @@ class AgentDirectory implements AgentLookup {
       duplicated: row.isDuplicated,
       last_seen: lastSeenAtMs === 0 ? undefined : formatTimestamp(lastSeenAtMs),
       version,
+      ...(update && { update }),
       platform: pendingApproval?.platform ?? platform,
       address: pendingApproval?.address ?? address,
       labels: Object.fromEntries(

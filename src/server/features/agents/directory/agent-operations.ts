@@ -19,6 +19,7 @@ import {
   type InferValue,
   stringEnum,
 } from '../../../admin/api/schema.ts'
+import { COHORTS_MAX } from '../../update-reports.ts'
 import { PENDING_CAUSES } from '../agent-record.ts'
 import { LISTED_AGENT_STATES } from './agent-table.ts'
 import { toAgentDirectoryId } from './last-seen.ts'
@@ -57,6 +58,24 @@ const enrollmentSchema = object(
   },
 )
 
+const updateSchema = object(
+  'AgentUpdate',
+  'What the agent last reported about its automatic updates. Omitted if they are off.',
+  {
+    group: text('The update group.'),
+    bucket: integer('A rollout includes the agent if its percentage is above this number.'),
+    keys: list('The fingerprints of the pinned keys.', text('')),
+    failure: optional(
+      object('AgentUpdateFailure', 'The latest update, if it failed.', {
+        version: text('The version that was not installed.'),
+        attempt: integer('The attempt of the rollout that failed.'),
+        reason: text('A short code, such as `signature` or `not-connected`.'),
+        message: text("The updater's error message."),
+      }),
+    ),
+  },
+)
+
 const agentProperties = {
   name: text(
     'The name that the agent enrolled with or sent when it connected. An agent without a ' +
@@ -73,6 +92,7 @@ const agentProperties = {
   ),
   last_seen: optional(time('When the agent last had a tunnel. Omitted if it has never connected.')),
   version: text("The agent's version. `version`, `platform` and `address` are empty if unknown."),
+  update: optional(updateSchema),
   platform: text('The operating system and CPU architecture.'),
   address: text(
     'The IP address from which the agent opened its newest tunnel, as seen by the node.',
@@ -131,6 +151,22 @@ const agentDetailSchema = object('AgentDetail', 'The details of one agent.', {
   missing_nodes: missingNodesSchema,
 })
 
+const agentVersionsSchema = object('AgentVersions', 'The number of agents on each version.', {
+  versions: list(
+    `One entry per version and update group. Only the ${COHORTS_MAX} largest are listed.`,
+    object('AgentVersionCount', 'The agents that share a version and an update group.', {
+      version: text('The version; empty if unknown.'),
+      group: text('The update group; empty for agents without automatic updates.'),
+      online: integer('The number of connected agents.'),
+      offline: integer('The number of disconnected agents that last ran this version.'),
+      failed: integer('The number of agents, online or offline, whose latest update failed.'),
+    }),
+  ),
+  total: integer('The number of agents on all versions.'),
+  missing_nodes: missingNodesSchema,
+})
+
+export type AgentVersionsDocument = InferValue<typeof agentVersionsSchema>
 export type ListedAgentDocument = InferValue<typeof agentSchema>
 export type AgentsDocument = InferValue<typeof agentPageSchema>
 export type AgentDetailDocument = InferValue<typeof agentDetailSchema>
@@ -150,6 +186,7 @@ export interface AgentSearch {
 
 export interface AgentLookup {
   search(search: AgentSearch): Promise<AgentsDocument>
+  countVersions(tenant: string | undefined): Promise<AgentVersionsDocument>
   /** Tries the given agent list IDs in order, and returns the first agent that exists. */
   get(ids: readonly string[]): Promise<AgentDetailDocument | undefined>
 }
@@ -173,7 +210,8 @@ const listAgents = operation({
         text(
           "Case-insensitive search terms. Each term must appear in the agent's name, tenant, " +
             'state, version, platform, address, labels (`region=eu`) or endpoints. Search for ' +
-            '`duplicated` to find cloned agents.',
+            '`duplicated` to find cloned agents, `update-failed` for failed updates, and ' +
+            '`update-group=canary` for an update group.',
           { maxLength: 256 },
         ),
       ),
@@ -229,4 +267,20 @@ const getAgent = operation({
   },
 })
 
-export const AGENT_LIST_OPERATIONS = [listAgents, getAgent] as const
+const listAgentVersions = operation({
+  id: 'listAgentVersions',
+  method: 'GET',
+  path: '/agent-versions',
+  scope: 'read',
+  resource: 'device',
+  confinedBy: 'query',
+  summary: 'Counts agents by version and update group.',
+  description:
+    'An offline agent counts for as long as it is listed. Agents that were removed, are ' +
+    'awaiting approval or have never connected do not count.',
+  query: { tenant: optional(mayBeEmpty(text('Only agents of this tenant.'))) },
+  response: agentVersionsSchema,
+  respond: async (directory: AgentLookup, { query }) => directory.countVersions(query.tenant),
+})
+
+export const AGENT_LIST_OPERATIONS = [listAgents, getAgent, listAgentVersions] as const

@@ -58,6 +58,8 @@ export class AgentRow {
   savedAtMs = 0
   /** Whether the agent's key pair is connected from several machines at once. */
   isDuplicated = false
+  /** Identifies the latest update failure, so that a reconnect does not report it again. */
+  knownFailureId: string | undefined = undefined
   /**
    * The agent's listeners at the time the row was last indexed. Needed to remove the row from the
    * endpoint index.
@@ -90,6 +92,11 @@ export class AgentRow {
    */
   get isListed(): boolean {
     return !this.isEnrolled || this.record !== undefined
+  }
+
+  /** False for an agent that was revoked, or has not been approved. */
+  get mayConnect(): boolean {
+    return !this.isEnrolled || this.enrolledRecord?.state === 'approved'
   }
 
   get state(): ListedAgentState {
@@ -136,10 +143,18 @@ export class AgentRow {
 
   /** Recomputes `listeners`, `searchText` and `labelText`. */
   updateSearchText(): void {
-    const { version = '', platform = '', address = '', listeners = [] } = this.lastSeen ?? {}
+    const {
+      version = '',
+      platform = '',
+      address = '',
+      listeners = [],
+      update,
+    } = this.lastSeen ?? {}
     const { name } = splitAgentDirectoryId(this.id)
     const searchableValues = [name, this.tenantId, this.state, version, platform, address]
     if (this.isDuplicated) searchableValues.push('duplicated')
+    if (update !== undefined) searchableValues.push(`update-group=${update.group}`)
+    if (update?.failure !== undefined && this.mayConnect) searchableValues.push('update-failed')
     this.listeners = listeners
     this.labelText = this.getLabels(listeners).join('\n').toLowerCase()
     this.searchText = [...searchableValues, ...listeners.map(getListenerEndpoint), this.labelText]
@@ -165,6 +180,8 @@ export class AgentTable {
    * DuplicateDetector checks each of them.
    */
   readonly suspectedClones = new Set<AgentRow>()
+  /** Called when an agent reports an update failure that differs from its previous one. */
+  onUpdateFailure: (row: AgentRow) => void = () => {}
   private readonly retentionMs: number
   private readonly rows = new Map<string, AgentRow>()
   /** The offline, non-enrolled agents, in the order in which they went offline. */
@@ -214,6 +231,7 @@ export class AgentTable {
     // redundant.
     const areRecordsUnchanged = row.enrolledRecord === record && row.candidate === candidate
     if (record !== undefined && areRecordsUnchanged && row.savedAtMs === savedLastSeen?.atMs) return
+    if (row.lastSeen === undefined) row.knownFailureId = getFailureId(savedLastSeen)
     row.enrolledRecord = record
     row.candidate = candidate
     row.savedAtMs = savedLastSeen?.atMs ?? 0
@@ -236,6 +254,10 @@ export class AgentTable {
       this.suspectedClones.add(row)
     } else if (this.suspectedClones.delete(row)) row.isDuplicated = false
     this.reindex(row)
+    const failureId = lastSeen.update && getFailureId(row.lastSeen)
+    if (failureId === undefined || failureId === row.knownFailureId) return
+    row.knownFailureId = failureId
+    this.onUpdateFailure(row)
   }
 
   markDuplicated(row: AgentRow, isDuplicated: boolean): void {
@@ -291,6 +313,11 @@ export class AgentTable {
     this.offlineRows.delete(row)
     this.rows.delete(row.id)
   }
+}
+
+function getFailureId(lastSeen: LastSeen | undefined): string | undefined {
+  const failure = lastSeen?.update?.failure
+  return failure && [failure.version, failure.attempt, failure.reason].join('\n')
 }
 
 /**

@@ -112,7 +112,8 @@ export class FeedReader {
     feeds.set(feedId, feed)
     feed.readAtMs = Date.now()
     for (const change of changes) {
-      if (LAST_SEEN.parse(change.sighting) !== undefined) this.agents.applyChange(feed, change)
+      const sighting = LAST_SEEN.parse(change.sighting)
+      if (sighting !== undefined) this.agents.applyChange(feed, { ...change, sighting })
       feed.serial = change.serial
     }
   }

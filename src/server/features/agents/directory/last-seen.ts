@@ -1,3 +1,5 @@
+import { sanitizeUpdateStatus } from '../../../../protocol/update-status.ts'
+import type { UpdateStatus } from '../../../../protocol/updates.ts'
 import { shapeValidator } from '../../../../std/shape.ts'
 import { defineRecordKind } from '../../../records/record-kind.ts'
 import type { AgentName } from '../agent-record.ts'
@@ -20,6 +22,8 @@ export interface LastSeen {
    * different labels.
    */
   readonly listeners: readonly string[]
+  /** Set if the agent has automatic updates. Nodes up to 0.5.0 keep it without reading it. */
+  readonly update?: UpdateStatus | undefined
 }
 
 type Labels = Readonly<Record<string, string>>
@@ -50,9 +54,9 @@ export const LAST_SEEN = defineRecordKind<LastSeen>({
   name: 'agent-sighting',
   parse: (value) => {
     const lastSeen = parseShape(value)
-    return lastSeen?.listeners.every((text) => typeof text === 'string')
-      ? (lastSeen as LastSeen)
-      : undefined
+    if (!lastSeen?.listeners.every((text) => typeof text === 'string')) return undefined
+    if (!('update' in lastSeen)) return lastSeen as LastSeen
+    return { ...(lastSeen as LastSeen), update: sanitizeUpdateStatus(lastSeen.update) }
   },
   budget: 200_000,
 })
@@ -80,7 +84,8 @@ export function splitAgentDirectoryId(id: string): AgentIdentity {
 
 /**
  * Returns the more recent of two last-seen entries. If they are at most `withinMs` apart, their
- * listeners are merged.
+ * listeners are merged, and an update status is kept with its version: the other entry may come
+ * from an older node, or from another program on the same host.
  */
 export function mergeLastSeen(
   current: LastSeen | undefined,
@@ -93,9 +98,13 @@ export function mergeLastSeen(
   const hasNoExtraListeners = earlierSeen.listeners.every((listener) =>
     laterSeen.listeners.includes(listener),
   )
-  if (hasNoExtraListeners || laterSeen.atMs - earlierSeen.atMs > withinMs) return laterSeen
+  const { update, version } = earlierSeen
+  const inheritsUpdate = update !== undefined && laterSeen.update === undefined
+  if (laterSeen.atMs - earlierSeen.atMs > withinMs) return laterSeen
+  if (hasNoExtraListeners && !inheritsUpdate) return laterSeen
   return {
     ...laterSeen,
+    ...(inheritsUpdate && { update, version }),
     listeners: normalizeListeners([...earlierSeen.listeners, ...laterSeen.listeners]),
   }
 }

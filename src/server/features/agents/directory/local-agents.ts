@@ -89,7 +89,10 @@ export class LocalAgents {
     if (agentPublicKey !== undefined && agentMachine === undefined)
       this.tunnelsWithoutMachine.add(tunnel)
     this.markChanged(id, entry)
+    const { updates } = tunnel
+    if (updates !== undefined) updates.onChange = () => this.markChanged(id, entry)
     return () => {
+      if (updates !== undefined) updates.onChange = undefined
       entry.tunnels.delete(tunnel)
       this.tunnelsWithoutMachine.delete(tunnel)
       entry.lastClosed = mergeLastSeen(
@@ -208,8 +211,13 @@ function getAgentDirectoryId(tunnel: Tunnel): string {
 }
 
 function toLastSeen(tunnel: Tunnel, atMs: number, tunnels: readonly Tunnel[]): LastSeen {
-  const { version, platform } = tunnel.announcement
+  // Several programs on a host can share a name. The one with automatic updates represents it.
+  const {
+    announcement: { version, platform },
+    updates,
+  } = tunnels.findLast((other) => other.updates?.status !== undefined) ?? tunnel
   return {
+    ...(updates?.status && { update: updates.status }),
     atMs: Math.round(atMs),
     version,
     platform,

@@ -1,0 +1,25 @@
+import { renameSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { UPDATE_STATUS_VARIABLE } from '../../../src/protocol/updates.ts'
+import { BUNDLE, RunningProgram } from './running-program.ts'
+import { makeStateDir } from './state-directory.ts'
+
+export const STATUS = { group: 'canary', bucket: 7, keys: ['0123456789abcdef'] }
+export const FAILURE = {
+  version: '9.0.0',
+  attempt: 0,
+  reason: 'not-connected',
+  message: 'the new version did not connect – rolled back',
+}
+
+/** Starts an agent with an update status file, which `report` replaces as the updater does. */
+export function startUpdatingAgent(name: string, flags: readonly string[], status?: object) {
+  const path = join(makeStateDir(), 'status.json')
+  const report = (json: object) => {
+    writeFileSync(`${path}.new`, JSON.stringify(json))
+    renameSync(`${path}.new`, path)
+  }
+  if (status !== undefined) report(status)
+  const args = [BUNDLE, 'agent', 'http', name, '1', `--connect.name=${name}`, ...flags]
+  return { program: new RunningProgram(args, { [UPDATE_STATUS_VARIABLE]: path }), path, report }
+}
