@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { formatRecordId } from '../../src/server/records/store/record.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
+import { VERSION } from '../../src/std/version.ts'
 import { startPostgres, whyNoPostgres } from '../support/servers/database-server.ts'
 import { enrollAt, makeJoinKey, startEnrollingNode } from '../support/piko/enrollment.ts'
 import { eventually } from '../support/runner/eventually.ts'
@@ -14,6 +15,7 @@ import {
 } from '../support/admin/generated-requests.ts'
 import { HttpService } from '../support/http/http-service.ts'
 import { repetitions } from '../support/runner/repetitions.ts'
+import { makeRelease } from '../support/piko/releases.ts'
 import { atNode, runPiko } from '../support/piko/run-piko.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import { makeStateDir } from '../support/piko/state-directory.ts'
@@ -75,15 +77,16 @@ class Writer {
     return true
   }
 
-  /** Sends plain requests until each operation has written. */
-  async writePlainly() {
+  /** Sends plain requests until each operation has written. `fixedParts` cannot be guessed. */
+  async writePlainly(fixedParts) {
     // What changes a thing comes after all that create one, and deletions come last.
     const rank = ({ method, path }) =>
       method === 'DELETE' ? 2 : Number(method === 'PATCH' || /import|}\/.*\//.test(path))
     for (const operation of WRITES.toSorted((a, b) => rank(a) - rank(b))) {
       let hasWritten = false
       for (let left = TRIES_MAX; left > 0 && !hasWritten; left--) {
-        hasWritten = await this.send(operation, this.generator.plain(operation))
+        const request = { ...this.generator.plain(operation), ...fixedParts[operation.id] }
+        hasWritten = await this.send(operation, request)
       }
       if (!hasWritten) throw new Error(`no request for ${operation.id} has changed a record`)
     }
@@ -116,9 +119,11 @@ describe.each(['state_dir', 'PostgreSQL'])('acknowledged writes with %s', (store
     ]
     const database = store === 'PostgreSQL' ? [`--state-url=${(await startPostgres()).url}`] : []
     const range = '--proxy.tcp-port-range=20000-29999'
-    const node = await startEnrollingNode('n1', [`--state-dir=${folder}`, range, ...database])
+    const release = makeRelease()
+    const sharedFlags = [...database, ...release.flags]
+    const node = await startEnrollingNode('n1', [`--state-dir=${folder}`, range, ...sharedFlags])
     const joining = `--cluster.join=${formatHostPort(node.addresses.gossip)}`
-    const peer = await startEnrollingNode('n2', [joining, ...database])
+    const peer = await startEnrollingNode('n2', [joining, ...sharedFlags])
     await node.log.logged('node advertised an address', 2)
     const joinKey = await makeJoinKey(node, { uses: 3, approve: true })
     for (const name of ['pump-1', 'pump-2', 'pump-3']) {
@@ -129,7 +134,10 @@ describe.each(['state_dir', 'PostgreSQL'])('acknowledged writes with %s', (store
     onTestFinished(async () => service.close())
 
     const writer = new Writer(node, new RequestGenerator(`127.0.0.1:${service.port}`))
-    await writer.writePlainly()
+    await writer.writePlainly({
+      publishRelease: { body: { signature: await release.sign() } },
+      withdrawRelease: { params: { version: VERSION } },
+    })
     // An import takes records of every kind, so it has far more members than its schema names.
     const imports = WRITES.filter(({ id }) => id === 'importRecords').flatMap((one) =>
       Array.from({ length: 10 }, () => one),

@@ -12,6 +12,7 @@ const REPORTED_PROPERTIES = new Set([
   'durable',
   'missing_nodes',
   'warnings',
+  'changed',
   'changes',
   'changes_omitted',
   'effect',

@@ -118,14 +118,14 @@ async function writeRollout(
     headers: { prefer: 'changes' },
   })
   const outcome = result.changed ? done : 'already has these settings; nothing changed'
-  const view = { ...result, attempt: '', changed: '', devices: formatDevices(result) }
+  const view = { ...result, attempt: '', devices: formatDevices(result) }
   output.written(`rollout "${result.group}" ${outcome}`, output.isTable ? view : result)
 }
 
 async function printRollout({ api, output, context }: ApiInvocation): Promise<void> {
   const rollout = await api.call<RolloutDetailDocument>('GET /rollouts/{group}')
   const { failures, warnings, attempt: _, ...view } = rollout
-  for (const warning of warnings) context.warn(`warning: ${formatCell(warning)}\n`)
+  for (const warning of warnings) context.warn(`piko: warning: ${formatCell(warning)}\n`)
   output.details(rollout, { ...view, devices: formatDevices(rollout) })
   if (!output.isTable || rollout.devices.failed === 0) return
   // A table would truncate the messages.
@@ -133,7 +133,8 @@ async function printRollout({ api, output, context }: ApiInvocation): Promise<vo
   for (const { name, tenant_id: tenantId, reason, message } of failures)
     output.line('  ', `${name}${tenantId && ` (tenant ${tenantId})`}: ${reason}: ${message}`)
   const unlistedCount = rollout.devices.failed - failures.length
-  if (unlistedCount > 0) output.line('  ', `${unlistedCount} more; see "piko device list"`)
+  if (unlistedCount > 0)
+    output.line('  ', `${unlistedCount} more; see "piko device list --search update-failed"`)
 }
 
 function formatDevices({ devices }: RolloutDocument): string {

@@ -71,7 +71,7 @@ test("each rollout command changes the group's offer on another node", async () 
     ['set canary --percent 50 --version 99.0.0', `serves ${VERSION}, not 99.0.0`, 10, 0],
     ['set Canary --percent 50', 'lowercase', 10, 0],
     ['pause canery', 'did you mean "canary"', 10, 0],
-    ['retry canary', 'retried', 10, 1],
+    ['retry canary', 'no known device has a failure', 10, 1],
     ['pause canary', 'paused', 0, 1],
     ['pause canary', 'nothing changed', 0, 1],
     ['set canary --percent 100', 'still paused', 0, 1],

@@ -9,7 +9,7 @@ import {
   text,
 } from '../../admin/api/schema.ts'
 import { LISTED_FAILURES_MAX, type UpdateSummary } from '../update-reports.ts'
-import { countVersions, isCurrentFailure } from './rollout-progress.ts'
+import { countVersions, isCurrentFailure, needsUpdate } from './rollout-progress.ts'
 import type { RolloutStatus } from './rollout-view.ts'
 
 const ROLLOUT_PROPERTIES = {
@@ -92,6 +92,7 @@ export function toRolloutDetail(
     ...toRolloutDocument(status),
     versions: countVersions(status.cohorts),
     failures: summary.failures
+      .filter((device) => needsUpdate(device, status.rollout))
       .filter(({ failure }) => isCurrentFailure(failure, status.rollout))
       .map(({ name, tenantId, failure: { reason, message } }) => ({
         name,

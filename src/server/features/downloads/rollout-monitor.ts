@@ -35,7 +35,7 @@ export class RolloutMonitor {
     this.isRefreshing = true
     this.refreshAtMs = performance.now() + REFRESH_INTERVAL_MS
     const view = await RolloutView.fetch(this.services)
-    this.problems = view.list().flatMap((status) => [...findProblems(status)])
+    this.problems = view.list().flatMap((status) => Array.from(findProblems(status)))
     this.isRefreshing = false
   }
 }

@@ -3,7 +3,7 @@ import { UPDATE_GROUP_PATTERN } from '../../../protocol/updates.ts'
 import { VERSION } from '../../../std/version.ts'
 import { ApiError, toApiError } from '../../admin/api/api-error.ts'
 import { operation } from '../../admin/api/operation.ts'
-import { WRITE_RESULT_PROPERTIES } from '../../admin/api/property-schemas.ts'
+import { withWarning, WRITE_RESULT_PROPERTIES } from '../../admin/api/property-schemas.ts'
 import { integer, nonEmpty, object, optional, text } from '../../admin/api/schema.ts'
 import type { WriteResult } from '../../records/record-backend.ts'
 import {
@@ -168,7 +168,12 @@ async function changeRollout(
   const result = await swap({ value: rollout })
   if (result === undefined)
     return new ApiError('concurrent-change', 'another request changed the rollout; try again')
-  return describeWrite(view.describe(group, rollout), previous, result)
+  const isRetry = previous !== undefined && rollout.attempt > previous.attempt
+  const hasNothingToRetry = isRetry && view.describe(group, previous).progress.failed === 0
+  return withWarning(
+    describeWrite(view.describe(group, rollout), previous, result),
+    hasNothingToRetry ? 'no known device has a failure to retry' : undefined,
+  )
 }
 
 function startsUpdates(rollout: Rollout, previous: Rollout | undefined): boolean {

@@ -28,7 +28,7 @@ export function isCurrentFailure(failure: UpdateCohort['failed'], rollout: Rollo
   return failure?.version === rollout.version && failure.attempt === rollout.attempt
 }
 
-export function needsUpdate({ version }: UpdateCohort, rollout: Rollout): boolean {
+export function needsUpdate({ version }: { readonly version: string }, rollout: Rollout): boolean {
   // The suffix sorts a release after its prereleases.
   const toSortKey = (text: string): string => (text.includes('-') ? text : `${text}~`)
   return compareNaturally(toSortKey(version), toSortKey(rollout.version)) < 0
