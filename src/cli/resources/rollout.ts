@@ -139,5 +139,6 @@ async function printRollout({ api, output, context }: ApiInvocation): Promise<vo
 
 function formatDevices({ devices }: RolloutDocument): string {
   const { total, selected, updated, pending, failed } = devices
-  return `${selected} of ${total} selected; ${updated} updated, ${pending} pending, ${failed} failed`
+  const outcomes = `${updated} updated, ${pending} pending, ${failed} failed`
+  return `${selected} of ${total} selected; ${outcomes}`
 }

@@ -13,13 +13,18 @@ export const FAILURE = {
 }
 
 /** Starts an agent with an update status file, which `report` replaces as the updater does. */
-export function startUpdatingAgent(name: string, flags: readonly string[], status?: object) {
+export function startUpdatingAgent(
+  name: string,
+  flags: readonly string[],
+  status?: object,
+  bundle = BUNDLE,
+) {
   const path = join(makeStateDir(), 'status.json')
   const report = (json: object) => {
     writeFileSync(`${path}.new`, JSON.stringify(json))
     renameSync(`${path}.new`, path)
   }
   if (status !== undefined) report(status)
-  const args = [BUNDLE, 'agent', 'http', name, '1', `--connect.name=${name}`, ...flags]
+  const args = [bundle, 'agent', 'http', name, '1', `--connect.name=${name}`, ...flags]
   return { program: new RunningProgram(args, { [UPDATE_STATUS_VARIABLE]: path }), path, report }
 }

@@ -1,4 +1,4 @@
-import { mkdtempSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -10,6 +10,9 @@ import { send } from '../../support/http/http-client.ts'
 import { startMember } from '../../support/piko/cluster.ts'
 import { makeRelease, makeReleaseKey } from '../../support/piko/releases.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
+import { BUNDLE } from '../../support/piko/running-program.ts'
+import { FAILURE, startUpdatingAgent, STATUS } from '../../support/piko/updating-agent.ts'
+import { eventually } from '../../support/runner/eventually.ts'
 import { TestCa } from '../../support/tls/certificates.ts'
 
 /** Release signatures and rollouts, from the CLI to the offer that a device receives. */
@@ -149,4 +152,42 @@ test('a rollout survives a restart, but selects nobody for a newer build or afte
   await restoreWith(api, 'release-signature', { jws: await release.sign({ exp: 1 }) })
   await expect.poll(offer).toMatchObject({ percent: 0 })
   expect((await piko('rollout get canary')).stderr).toContain('only expired signatures')
+})
+
+test('failed and stalled updates are reported, but a finished rollout is not', async () => {
+  const { node, piko, publish, release, api } = await start()
+  const oldBundle = join(release.dir, 'old.cjs')
+  writeFileSync(oldBundle, readFileSync(BUNDLE, 'utf8').replaceAll(`"${VERSION}"`, '"0.0.1"'))
+  const url = `https://${formatHostPort(node.addresses.upstream)}`
+  const flags = [`--connect.url=${url}`, `--connect.tls.root-cas=${ca.cert}`]
+  const outdated = startUpdatingAgent('pump-1', flags, STATUS, oldBundle)
+  startUpdatingAgent('pump-2', flags, { ...STATUS, group: 'finished' })
+  await eventually(async () => expect((await api.get('listAgents')).total).toBe(2))
+  const expectProblems = async (...codes) =>
+    eventually(async () => {
+      const { problems } = await api.get('listProblems')
+      expect(problems).toMatchObject(codes.map((code) => ({ code, subject: 'canary' })))
+    })
+  await publish()
+  expect((await piko('rollout set finished --percent 100')).stdout).toContain('complete')
+  const { stderr } = await piko(`rollout set canary --percent ${STATUS.bucket}`)
+  expect(stderr).toMatch(/selects no device.*\n.*1 of 1 devices will reject/)
+  expect((await piko('rollout set canary --percent 8')).stdout).toContain('0 updated, 1 pending')
+
+  outdated.report({ ...STATUS, failure: { ...FAILURE, version: VERSION } })
+  await eventually(async () => {
+    const { stdout } = await piko('rollout get canary')
+    expect(stdout).toContain(`pump-1: not-connected: ${FAILURE.message}`)
+    expect(stdout).toMatch(/0 pending, 1 failed[^]*0\.0\.1 +1 +0/)
+  })
+  await expectProblems('update-failed')
+  expect((await api.get('listEvents', { query: { types: 'update.*' } })).events).toMatchObject([
+    { subject: 'pump-1', data: { version: VERSION, running_version: '0.0.1', group: 'canary' } },
+  ])
+  expect((await piko('rollout retry canary')).stdout).toContain('1 pending, 0 failed')
+
+  await piko(`release withdraw ${VERSION}`)
+  await expectProblems('rollout-stalled')
+  await piko('rollout pause canary')
+  await expectProblems()
 })

@@ -211,5 +211,6 @@ function describeUnsignedFiles(
     .filter((file) => /_linux_|\.cjs$/.test(file.name) && !coversFile(manifest, file))
     .map(({ name }) => name)
   if (names.length === 0) return undefined
-  return `updates cannot use these served files, which the signature does not cover: ${[...new Set(names)].join(', ')}`
+  const nameList = [...new Set(names)].join(', ')
+  return `updates cannot use these served files, which the signature does not cover: ${nameList}`
 }

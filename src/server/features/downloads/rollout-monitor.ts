@@ -48,7 +48,9 @@ function* findProblems(status: RolloutStatus): Iterable<ProblemDetails> {
       code: 'update-failed',
       subject: group,
       text: `${name} failed on ${progress.failed} of ${progress.total} devices`,
-      remedy: `see "piko rollout get ${group}", fix the cause, and run "piko rollout retry ${group}"`,
+      remedy:
+        `see "piko rollout get ${group}", fix the cause, ` +
+        `and run "piko rollout retry ${group}"`,
     }
   }
   // Offline devices do not count, or a retired device would keep every rollout unfinished.

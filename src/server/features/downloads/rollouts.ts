@@ -8,7 +8,7 @@ import { ROLLOUT_OPERATIONS } from './rollout-operations.ts'
 import type { RolloutServices } from './rollout-view.ts'
 import { RELEASE_SIGNATURE, ROLLOUT } from './update-records.ts'
 
-/** The operator's side of agent updates: the API, problems and events. `downloads` serves devices. */
+/** The admin API, problems and events of agent updates. `downloads` serves the devices. */
 export const rollouts = definePrimaryFeature<RolloutServices>({
   operations: [...RELEASE_OPERATIONS, ...ROLLOUT_OPERATIONS],
   build: ({ records, calls, table, events }, primary) => {
