@@ -17,6 +17,7 @@ import { RequestsPage } from './pages/requests-page.tsx'
 import { SecurityPage } from './pages/security-page.tsx'
 import { ServicesPage } from './pages/services-page.tsx'
 import { TenantsPage } from './pages/tenants-page.tsx'
+import { UpdatesPage } from './pages/updates-page.tsx'
 import { UsagePage } from './pages/usage-page.tsx'
 import { EmptyState } from './parts/state.tsx'
 import { formatDuration } from './parts/quantities.ts'
@@ -40,6 +41,7 @@ const PAGES: Readonly<Record<string, Page>> = {
   access: { title: 'Access', page: AccessPage },
   agents: { title: 'Agents', page: AgentsPage, detailPage: AgentDetail },
   'join-keys': { title: 'Join keys', page: JoinKeysPage, parent: 'agents' },
+  updates: { title: 'Updates', page: UpdatesPage, parent: 'agents' },
   requests: { title: 'Requests', page: RequestsPage },
   changes: { title: 'Changes', page: ChangesPage },
   tenants: { title: 'Tenants', page: TenantsPage },

@@ -59,6 +59,7 @@ export function AgentDetail(): JSX.Element {
       {isNotFound ? <EmptyState title="Agent not found." /> : <ErrorNotice failure={failure} />}
       {agent !== undefined && <MissingNodes nodes={agent.missing_nodes} />}
       {agent !== undefined && <AgentNotice agent={agent} />}
+      {agent !== undefined && <UpdateNotice agent={agent} />}
       {agent !== undefined && (
         <div class="cards filled">
           {Object.entries(buildDetailSections(agent)).map(([title, properties]) => (
@@ -96,6 +97,19 @@ function AgentNotice({ agent }: { readonly agent: AgentDetailDocument }): JSX.El
   )
 }
 
+function UpdateNotice({ agent }: { readonly agent: AgentDetailDocument }): JSX.Element | null {
+  if (agent.update?.failure === undefined) return null
+  const { version, reason, message } = agent.update.failure
+  return (
+    <p class="notice">
+      <strong>
+        The update to {version} failed ({reason}).
+      </strong>{' '}
+      The agent reports: {message}
+    </p>
+  )
+}
+
 function buildDetailSections(agent: AgentDetailDocument): Record<string, readonly PropertyEntry[]> {
   const { enrollment, rtt_ms: rttMs, endpoints, labels } = agent
   const isPending = agent.state === 'pending'
@@ -105,6 +119,8 @@ function buildDetailSections(agent: AgentDetailDocument): Record<string, readonl
       ['Last seen', <LastSeen key="seen" agent={agent} />],
       ['Address', agent.address],
       ['Version', agent.version],
+      ['Update group', agent.update?.group],
+      ['Update keys', agent.update?.keys.join(', ')],
       ['Platform', agent.platform],
       ['Labels', Object.keys(labels).length > 0 ? <AgentLabels key="labels" agent={agent} /> : ''],
     ],

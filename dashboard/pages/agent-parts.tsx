@@ -94,6 +94,19 @@ export function LastSeen({ agent: { tunnels, last_seen: lastSeen } }: AgentProps
   )
 }
 
+export function buildAgentHref({
+  name,
+  tenant_id: tenant,
+  enrollment,
+}: ListedAgentDocument): string {
+  return buildHref(['agents', name], { tenant, enrolled: enrollment === undefined ? 'false' : '' })
+}
+
+/** Links to the agents of an update group. */
+export function UpdateGroup({ group }: { readonly group: string }): JSX.Element {
+  return <a href={buildHref(['agents'], { q: `update-group=${group}` })}>{group}</a>
+}
+
 export function AgentLabels({ agent }: AgentProps): JSX.Element {
   return <Labels labels={formatLabels(agent.labels)} page="agents" />
 }

@@ -20,6 +20,7 @@ import {
   AgentEndpoints,
   AgentLabels,
   AgentState,
+  buildAgentHref,
   DuplicatedTag,
   Fingerprint,
   LastSeen,
@@ -65,6 +66,9 @@ export function AgentsPage(): JSX.Element {
           onChange={(order) => router.setQuery({ sort: order })}
         />
         <span class="actions">
+          <a class="button" href={buildHref(['updates'])}>
+            Updates
+          </a>
           <a class="button" href={buildHref(['join-keys'])}>
             Join keys
           </a>
@@ -200,10 +204,6 @@ function NoAgents({ isFiltered }: { readonly isFiltered: boolean }): JSX.Element
   )
 }
 
-function buildAgentHref({ name, tenant_id: tenant, enrollment }: ListedAgentDocument): string {
-  return buildHref(['agents', name], { tenant, enrolled: enrollment === undefined ? 'false' : '' })
-}
-
 const NAME_COLUMN: Column<ListedAgentDocument> = {
   title: 'Agent',
   cell: (agent) => (
@@ -248,9 +248,9 @@ const COLUMNS: readonly Column<ListedAgentDocument>[] = [
   },
   {
     title: 'Version',
-    cell: ({ version, platform }) => (
+    cell: ({ version, platform, update }) => (
       <>
-        {version || '–'}
+        {version || '–'} {update?.failure && <span class="tag warning">Update failed</span>}
         <span class="detail">{platform}</span>
       </>
     ),

@@ -92,4 +92,5 @@ test('a tunnel that reports a status still renews its token', async () => {
   await node.log.logged('upstream token renewed')
   agent.report(FAILED)
   await expectUpdate(node.api, FAILED)
+  expect(await node.api.get('listAgentVersions')).toMatchObject({ versions: [{ online: 1 }] })
 })
