@@ -51,6 +51,14 @@ export interface UpdateStatus {
   readonly failure?: UpdateFailure | undefined
 }
 
+export function validateUpdateGroup(group: string): string | undefined {
+  if (UPDATE_GROUP_PATTERN.test(group)) return undefined
+  return (
+    'a group has up to 63 lowercase letters, digits, dots, - and _, and starts with a letter ' +
+    'or digit'
+  )
+}
+
 /** Whether a rollout includes a device. Raising the percentage never drops one. */
 export function isSelected(bucket: number, percent: number): boolean {
   return bucket < percent

@@ -17,6 +17,8 @@ interface EnrollmentOptions {
   readonly endpointId: string
   /** What the agent exposes: a local HTTP port, or a network with this allowlist entry. */
   readonly serviceTarget: { readonly port: number } | { readonly allow: string }
+  /** Additional flags for the installer, already quoted. */
+  readonly installFlags?: readonly string[]
 }
 
 interface CurlOptions {
@@ -111,7 +113,7 @@ export class ClientCommands {
    * determines the tenant. If the node serves downloads, the command downloads Piko and installs it
    * as a service.
    */
-  enrollAgentCommand({ name, endpointId, serviceTarget }: EnrollmentOptions): string {
+  enrollAgentCommand({ name, endpointId, serviceTarget, installFlags }: EnrollmentOptions): string {
     const url = this.agentUrl
     const usesInstaller = this.addresses.downloads === true
     const [kind, operands, allow] =
@@ -124,6 +126,7 @@ export class ClientCommands {
       `--connect.join-key-file ${JOIN_KEY_FILE}`,
     ]
     if (usesInstaller) {
+      flags.push(...(installFlags ?? []))
       const scriptUrl = shellQuote(`${url.replace(/\/+$/, '')}/piko/v1/install.sh`)
       const command = `curl -fsSL ${scriptUrl} | sudo sh -s --`
       return [command, ...buildCommandParts(kind, operands, flags)].join(' \\\n  ')

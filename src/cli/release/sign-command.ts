@@ -1,14 +1,13 @@
 import { formatUpdateKeys, parseUpdateKeys, signRelease } from '../../auth/release-signature.ts'
 import { duration } from '../../config/schema/number-fields.ts'
-import { readValueFile } from '../../config/schema/secret-file.ts'
 import { section } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
-import { toError } from '../../std/errors.ts'
 import { type Command, definePlainCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { readSigningKey, type SigningKey } from '../tokens/signing-key.ts'
 import { UsageError } from '../usage.ts'
 import { describeBuild, describeRunningBuild } from './describe-build.ts'
+import { readKeyFile } from './read-key-file.ts'
 
 const signCommand = definePlainCommand({
   words: ['release', 'sign'],
@@ -56,21 +55,6 @@ const signCommand = definePlainCommand({
     return ExitCode.ok
   },
 })
-
-async function readKeyFile<Key>(
-  flag: string,
-  path: string,
-  parse: (keyText: string) => Key | Promise<Key>,
-): Promise<Key> {
-  const content = readValueFile(path)
-  // The path is not repeated, because it could be a pasted secret.
-  if ('refused' in content) throw new UsageError(`${flag}: the file ${content.refused}`)
-  try {
-    return await parse(content.text)
-  } catch (error) {
-    throw new UsageError(`${flag}: ${toError(error).message}`)
-  }
-}
 
 async function readPrivateKey(keyText: string): Promise<SigningKey> {
   // With a shared secret, every device could sign updates for all others.

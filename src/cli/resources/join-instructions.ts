@@ -15,16 +15,19 @@ interface JoinOptions {
   /** The allowlist of a network agent. If it is empty, the agent exposes an HTTP service. */
   readonly allow: readonly string[]
   readonly image: string
+  readonly installFlags: readonly string[]
   /** The names of the enrolled devices that the key's `names` match. */
   readonly takenNames: ReadonlySet<string>
 }
 
 /** Formats the shell command that enrolls one machine. */
-export function formatMachineSteps({ key, commands, allow, takenNames }: JoinOptions): string {
+export function formatMachineSteps(options: JoinOptions): string {
+  const { key, commands, allow, takenNames, installFlags } = options
   let number = 1
   while (takenNames.has(key.names.replace(/\*?$/, String(number)))) number++
   const name = key.names.replace('*', String(number))
   const serviceTarget = allow.length > 0 ? { allow: allow.join(',') } : { port: 3_000 }
+  const endpointId = pickEndpoint(key, name)
   const nameHint =
     key.uses > 1 && name !== key.names
       ? `# Give each device its own --connect.name that matches ${key.names}.\n`
@@ -34,7 +37,7 @@ export function formatMachineSteps({ key, commands, allow, takenNames }: JoinOpt
       ? '# This exposes an HTTP service. For a network agent, create the key with --allow.\n'
       : ''
   return `${typeHint}${nameHint}# Save the key as ${JOIN_KEY_FILE} on the device, and run:
-${commands.enrollAgentCommand({ name, endpointId: pickEndpoint(key, name), serviceTarget })}\n`
+${commands.enrollAgentCommand({ name, endpointId, serviceTarget, installFlags })}\n`
 }
 
 /**

@@ -4,10 +4,12 @@ import { text, choice } from '../../config/schema/text-fields.ts'
 import { labelList } from '../../net/label-settings.ts'
 import { getAllowEntryExpiry } from '../../net/limits/allow-list.ts'
 import { allowList } from '../../net/limits/allow-settings.ts'
+import { validateUpdateGroup } from '../../protocol/updates.ts'
 import type {
   JoinKeysDocument,
   CreatedJoinKeyDocument,
 } from '../../server/features/agents/enrollment/join-key-operations.ts'
+import type { AddressesDocument } from '../../server/features/nodes/addresses.ts'
 import { formatDuration } from '../../std/duration.ts'
 import { customCommand, listCommand, writeCommand } from '../api/api-command.ts'
 import { type ApiSession, type Collection, omitEmpty } from '../api/api-session.ts'
@@ -24,6 +26,7 @@ import {
   FULLNAME_LENGTH_MAX,
   toReleaseName,
 } from './join-instructions.ts'
+import { buildUpdateFlags } from './join-update-flags.ts'
 
 const JOIN_KEYS: Collection<JoinKeysDocument['join_keys'][number]> = {
   command: 'join-key list',
@@ -55,6 +58,7 @@ export const COMMANDS: readonly Command[] = [
     examples: [
       '--names pump-17',
       "--names 'pump-*' --uses 1000 --expires-in 7d --labels fleet=pumps",
+      '--names pump-17 --update-key update.pub --update-group canary',
       "--names 'acme-*' --uses 2 --shared acme",
       "--names 'acme-*' --uses 2 --shared acme --allow db:5432 --for kubernetes",
     ],
@@ -96,11 +100,24 @@ export const COMMANDS: readonly Command[] = [
         check: validateImage,
         help: 'Container image in the printed Helm values, as repository[:tag][@digest].',
       }),
+      updateKey: text({
+        ifEmpty: 'refused',
+        help: 'File of public keys that the printed command pins, to enable automatic updates.',
+      }),
+      updateGroup: text({
+        ifEmpty: 'refused',
+        check: validateUpdateGroup,
+        help: 'Update group in the printed command.',
+      }),
     }),
     routes: ['POST /join-keys'],
     async run({ api, output, context, config, isOldForm, flags }) {
-      const { expiresInMs, labels, shared, reenroll, for: target, allow, image, ...options } = flags
+      const { expiresInMs, labels, shared, reenroll, for: target, allow, image, ...rest } = flags
+      const { updateKey, updateGroup, ...options } = rest
       checkTarget(flags)
+      const installFlags = await buildUpdateFlags({ for: target, updateKey, updateGroup })
+      if (updateKey !== '' && !(await api.call<AddressesDocument>('GET /addresses')).downloads)
+        throw new UsageError('--update-key needs downloads.enabled on the nodes')
       const body = {
         ...options,
         ...omitEmpty({ shared, reenroll: reenroll !== 'never' && reenroll }),
@@ -114,14 +131,14 @@ export const COMMANDS: readonly Command[] = [
       for (const warning of getWriteWarnings(created)) context.warn(warning)
       for (const entry of allow.filter((item) => getAllowEntryExpiry(item) <= Date.now()))
         context.warn(`warning: the allowlist entry ${entry} has already expired\n`)
-      if (isOldForm && target === 'vm' && allow.length === 0) return
+      if (isOldForm && target === 'vm' && allow.length === 0 && updateKey === '') return
       const [commands, takenNames] = await Promise.all([
         fetchClientCommands(api, config.server.url),
         fetchTakenNames(api, created),
       ])
       const formatSteps = target === 'vm' ? formatMachineSteps : formatKubernetesSteps
       context.warn(`# The key expires ${formatAge(created.expires_at)}. Its ID is ${created.id}.\n`)
-      context.warn(formatSteps({ key: created, commands, allow, image, takenNames }))
+      context.warn(formatSteps({ key: created, commands, allow, image, takenNames, installFlags }))
     },
   }),
   listCommand(JOIN_KEYS, {

@@ -1,7 +1,9 @@
+import { generateKeyPairSync } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { parse } from 'yaml'
+import { formatUpdateKeys, parseUpdateKeys } from '../../../src/auth/release-signature.ts'
 import { enrollAt, makeJoinKey, startEnrollingNode } from '../../support/piko/enrollment.ts'
 import { startNetworkAgent } from '../../support/piko/piko.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
@@ -32,6 +34,26 @@ test('join-key create prints the one-liner with the shared endpoint and an unuse
     )
     await enrollAt(node.url, name, stdout)()
   }
+})
+
+test("join-key create puts the operator's public update keys into the one-liner", async () => {
+  const { piko } = await start([PUBLIC_URL, '--downloads.enabled=true'])
+  const path = `${makeStateDir()}/update.pub`
+  const create = `join-key create --names a --update-key ${path} --update-group canary`
+  const pairs = [1, 2].map(() => generateKeyPairSync('ed25519'))
+  const pems = pairs.map(({ publicKey }) => publicKey.export({ type: 'spki', format: 'pem' }))
+  const printKeys = async (text) => {
+    writeFileSync(path, text)
+    const { stderr } = await piko(create)
+    return /--update-key='?([^'\n]+)'? \\\n +--update-group canary\n/.exec(stderr)?.[1]
+  }
+  expect(
+    await printKeys(pairs[0].privateKey.export({ type: 'pkcs8', format: 'pem' })),
+  ).toBeUndefined()
+  expect(await printKeys(pems[0])).toBe(pems[0].split('\n')[1])
+  expect(formatUpdateKeys(parseUpdateKeys(await printKeys(pems.join(''))))).toBe(pems.join(''))
+  expect(await piko(`${create} --for kubernetes`)).toMatchObject({ code: 2, stdout: '' })
+  expect(await (await start()).piko(create)).toMatchObject({ code: 2, stdout: '' })
 })
 
 test('join-key create --for kubernetes prints values with which every pod can enroll', async () => {

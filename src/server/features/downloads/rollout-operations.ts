@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { UPDATE_GROUP_PATTERN } from '../../../protocol/updates.ts'
+import { validateUpdateGroup } from '../../../protocol/updates.ts'
 import { VERSION } from '../../../std/version.ts'
 import { ApiError, toApiError } from '../../admin/api/api-error.ts'
 import { operation } from '../../admin/api/operation.ts'
@@ -70,10 +70,8 @@ const setRollout = operation({
   }),
   response: writtenRolloutSchema,
   respond: async (services: RolloutServices, { params: { group }, body }) => {
-    if (!UPDATE_GROUP_PATTERN.test(group)) {
-      const rule = 'lowercase letters, digits, ".", "_" and "-", and start with a letter or digit'
-      return new ApiError('invalid-request', `a group name must consist of ${rule}`)
-    }
+    const error = validateUpdateGroup(group)
+    if (error !== undefined) return new ApiError('invalid-request', error)
     const { percent, version = VERSION } = body
     return changeRollout(services, group, (rollout) =>
       rollout?.version === version

@@ -1,0 +1,19 @@
+import { readValueFile } from '../../config/schema/secret-file.ts'
+import { toError } from '../../std/errors.ts'
+import { UsageError } from '../usage.ts'
+
+/** Reads and parses the key file that a flag names. Rejects with a UsageError. */
+export async function readKeyFile<Key>(
+  flag: string,
+  path: string,
+  parse: (keyText: string) => Key | Promise<Key>,
+): Promise<Key> {
+  const content = readValueFile(path)
+  // The path is not repeated, because it could be a pasted secret.
+  if ('refused' in content) throw new UsageError(`${flag}: the file ${content.refused}`)
+  try {
+    return await parse(content.text)
+  } catch (error) {
+    throw new UsageError(`${flag}: ${toError(error).message}`)
+  }
+}
