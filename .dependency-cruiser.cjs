@@ -198,7 +198,7 @@ module.exports = {
       { path: '^src/', pathNot: TESTS },
       {
         path: 'node_modules/',
-        pathNot: 'node_modules/(@opentelemetry|jose|openid-client|pg|prom-client|yaml)/',
+        pathNot: 'node_modules/(@opentelemetry|jose|openid-client|pg|prom-client|semver|yaml)/',
         dependencyTypesNot: ['type-only'],
       },
     ),

@@ -90,6 +90,10 @@ export class AgentGroup implements Reloadable<AgentConfig> {
     return this.primary.refusedEndpoints
   }
 
+  get disconnectedEndpoints(): Agent['disconnectedEndpoints'] {
+    return this.primary.disconnectedEndpoints
+  }
+
   /** Connects the listeners. Rejects with a ListenError if the metrics port is in use. */
   async start(): Promise<void> {
     await this.primary.start()

@@ -188,6 +188,13 @@ export class Agent implements Reloadable<AgentConfig> {
     return refused.map(({ endpointId }) => endpointId)
   }
 
+  get disconnectedEndpoints(): readonly string[] | 'all' {
+    const { activeListeners } = this
+    const disconnected = activeListeners.filter(({ listener }) => !listener.tunnels.isConnected)
+    if (disconnected.length === activeListeners.length) return 'all'
+    return disconnected.map(({ endpointId }) => endpointId)
+  }
+
   /** Number of requests and connections in flight. */
   get exchangeCount(): number {
     return this.listeners.exchangeCount

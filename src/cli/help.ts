@@ -21,7 +21,7 @@ export const HELP_GROUPS: Readonly<Record<string, Readonly<Record<string, string
   Fleet: {
     'join-key, enroll': 'Create a join key, then enroll a device with it',
     'device, listener': 'List, approve, revoke and configure agents',
-    'release, rollout': 'Sign a build; update agents in stages',
+    'release, rollout, upgrade': 'Sign a build; update agents in stages or now',
   },
   Observe: {
     'status, problem': 'See a summary of the cluster and what is wrong',

@@ -16,8 +16,9 @@ import { type InstallInvocation, readServerService } from '../install/read-servi
 import { getDetachedArguments, runDetached } from '../install/run-detached.ts'
 import { getAgentServiceNames, SERVER_SERVICE_NAMES } from '../install/service-names.ts'
 import type { Service } from '../install/service-plan.ts'
-import { applySteps, checkSystemd, formatSteps } from '../install/systemd.ts'
+import { applySteps, checkSystemd, formatSteps, hasSystemd } from '../install/systemd.ts'
 import { UNIT_DIR } from '../install/unit-file.ts'
+import { updateFlags } from '../install/update-flags.ts'
 import { UsageError } from '../usage.ts'
 
 const dryRunFlag = flag({ basic: true, help: 'Print the steps without changing anything.' })
@@ -102,6 +103,7 @@ const installAgentCommand = defineInstallCommand({
       basic: true,
       help: "Short for --connect.join-key-file. The agent enrolls under its endpoint's name.",
     }),
+    ...updateFlags.fields,
     dryRun: dryRunFlag,
   }),
   root: agentConfig,
@@ -203,6 +205,43 @@ async function removeListener(
   )
 }
 
+const upgradeCommand = definePlainCommand({
+  words: ['upgrade'],
+  arguments: '',
+  summary: 'Upgrade an installed agent to the version of its server',
+  description:
+    'Downloads the version that the server offers, and restarts the agent with the same ' +
+    'settings. If the agent pins a key, the build must be signed with it; otherwise the command ' +
+    'trusts the server. It never installs an older version, and rolls back one that crashes or ' +
+    'does not reconnect. Requires root, and an agent that "piko install" installed.',
+  examples: ['piko upgrade', 'piko upgrade --name shop --check'],
+  flags: section({
+    name: text({
+      ifEmpty: 'refused',
+      basic: true,
+      help: 'Name of the service, if several are installed.',
+    }),
+    check: flag({ basic: true, help: 'Print the available version without changing anything.' }),
+    automatic: flag({
+      help: 'Follow the rollout and skip a version that failed here, as the update timer does.',
+    }),
+  }),
+  async run({ flags: { name: givenName, check: isCheck, automatic: isAutomatic }, context }) {
+    if (!hasSystemd())
+      throw new Error(
+        'piko upgrade needs systemd. In a container, deploy a newer image. Elsewhere, replace ' +
+          'the program the way you installed it, and restart the agent',
+      )
+    checkSystemd()
+    const name = givenName || findOnlyAgent()
+    const names = getAgentServiceNames(name)
+    if (!isCheck && getDetachedArguments(context) === undefined)
+      return runDetached(['upgrade', `--name=${name}`, `--automatic=${isAutomatic}`], [], context)
+    const { runUpgrade } = await import('../upgrade/run-upgrade.ts')
+    return runUpgrade(names, { isCheck, isAutomatic }, context)
+  },
+})
+
 function findOnlyAgent(): string {
   const units = machine.list(UNIT_DIR)
   const names = units.flatMap((unit) => /^piko-agent@(.+)\.service$/.exec(unit)?.[1] ?? [])
@@ -219,4 +258,5 @@ export const COMMANDS: readonly Command[] = [
   installAgentCommand,
   uninstallServerCommand,
   uninstallAgentCommand,
+  upgradeCommand,
 ]

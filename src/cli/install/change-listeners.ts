@@ -77,7 +77,11 @@ export function readAgentWithListener(invocation: InstallInvocation): Service {
   const service = rebuildAgent(agent, [...kept, listener], { ...invocation, argv: agentFlags })
   return {
     ...service,
-    listenerChange: { added: endpointId, kept: kept.map((other) => other.endpointId) },
+    listenerChange: {
+      added: endpointId,
+      isReplacement: kept.length < agent.listeners.length,
+      kept: kept.map((other) => other.endpointId),
+    },
   }
 }
 

@@ -26,8 +26,9 @@ export function describeUpgrade(
           ...compareFlags(service, installed, machine),
           ...compareSecrets(service, installed, machine),
         ]
+  const installedVersion = readVersion(installed) ?? 'an unknown version'
   return [
-    `Upgrading ${unit} from ${readVersion(installed)} to ${formatVersion()}.\n`,
+    `Upgrading ${unit} from ${installedVersion} to ${formatVersion()}.\n`,
     ...(changes.length > 0 ? changes : ['No flags were changed.']).map((line) => `  ${line}\n`),
   ].join('')
 }
@@ -51,17 +52,20 @@ function describeListenerChange(
 }
 
 /** Asks the installed program for its version. Like the service, it does not run as root. */
-function readVersion({ command: [program = ''], unitText }: Installation): string {
-  const unknown = 'an unknown version'
-  if (basename(program) !== 'piko') return unknown
+export function readVersion({
+  command: [program = ''],
+  unitText,
+}: Pick<Installation, 'command' | 'unitText'>): string | undefined {
+  if (basename(program) !== 'piko') return undefined
   const { stdout } = spawnSync(program, ['version'], {
     cwd: '/',
     env: { PATH: /^Environment=PATH=(.*)$/m.exec(unitText)?.[1] ?? process.env['PATH'] },
     encoding: 'utf8',
     timeout: VERSION_TIMEOUT_MS,
+    killSignal: 'SIGKILL',
     ...(process.getuid?.() === 0 && { uid: NOBODY_ID, gid: NOBODY_ID }),
   })
-  return /^piko (.+)$/m.exec(stdout)?.[1] ?? unknown
+  return /^piko (.+)$/m.exec(stdout)?.[1]
 }
 
 /** Compares only names, because a hand-written unit may have secrets in its flags. */

@@ -43,16 +43,30 @@ export function readEnrolledName(stateDir: string, machine: Machine): string {
   return String(machine.read(join(stateDir, 'agent.name')) ?? '').trim()
 }
 
-function readAgent(
-  name: string,
+/** How a service runs `piko agent`. */
+export interface AgentInvocation {
+  /** The arguments after `agent`. */
+  readonly argv: readonly string[]
+  readonly env: Environment
+  readonly cwd: string
+}
+
+/** Reads only files that the installer wrote. */
+export function readAgentInvocation(
   { command, privateDir, unitText }: Installation,
   machine: Machine,
-): InstalledAgent {
-  const argv = command.slice(command.indexOf('agent') + 1).map(unquoteExecArgument)
+): AgentInvocation {
+  return {
+    argv: command.slice(command.indexOf('agent') + 1).map(unquoteExecArgument),
+    env: parseVariables(String(machine.read(join(privateDir, 'environment')) ?? '')),
+    cwd: /^WorkingDirectory=(.*)$/m.exec(unitText)?.[1]?.replaceAll('%%', '%') ?? '/',
+  }
+}
+
+function readAgent(name: string, installation: Installation, machine: Machine): InstalledAgent {
+  const { argv, env, cwd } = readAgentInvocation(installation, machine)
   const { listener, agentFlags, fileFlags, getFlag } = splitAgentArguments(argv)
-  const env = parseVariables(String(machine.read(join(privateDir, 'environment')) ?? ''))
-  const json = machine.read(join(privateDir, LISTENER_ARGUMENTS_FILE))
-  const cwd = /^WorkingDirectory=(.*)$/m.exec(unitText)?.[1]?.replaceAll('%%', '%') ?? '/'
+  const json = machine.read(join(installation.privateDir, LISTENER_ARGUMENTS_FILE))
   const identity = loadIdentity([...agentFlags, ...(json ? [] : fileFlags)], env)
   const stateDir = resolve(cwd, identity?.stateDir ?? '')
   const commandListeners = listener.protocol === 'start' ? [] : [listener]

@@ -36,7 +36,7 @@ export function splitAgentArguments(argv: readonly string[], otherFlags: readonl
   }
 }
 
-function selectFlags({ flags }: CommandLine, root: Section): string[] {
+export function selectFlags({ flags }: CommandLine, root: Section): string[] {
   return [...walkLeaves(root)].flatMap(({ flag = '' }) =>
     (flags.get(flag) ?? []).map(({ text }) => `--${flag}=${text}`),
   )

@@ -43,6 +43,11 @@ export type Step =
       readonly isSecret: boolean
     }
 
+/** Writes a file that all users can read. */
+export function fileStep(file: string, content: string): Step {
+  return { file, content, mode: 0o644, isSecret: false }
+}
+
 export function commandStep(...words: readonly string[]): Step {
   return { command: words }
 }

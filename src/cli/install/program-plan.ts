@@ -12,12 +12,8 @@ const SYSTEM_NODES = ['/usr/bin/node', '/usr/local/bin/node']
 const SHARED_NODE = join(LIB_DIR, 'node')
 const SHARED_BUNDLE = join(LIB_DIR, 'piko')
 /** Takes the bundle's place at PROGRAM_PATH if the bundle's shebang would not find Node. */
-const WRITE_LAUNCHER: Step = {
-  file: PROGRAM_PATH,
-  content: `#!/bin/sh\nexec ${SHARED_NODE} ${SHARED_BUNDLE} "$@"\n`,
-  mode: 0o755,
-  isSecret: false,
-}
+const LAUNCHER = `#!/bin/sh\nexec ${SHARED_NODE} ${SHARED_BUNDLE} "$@"\n`
+const WRITE_LAUNCHER: Step = { file: PROGRAM_PATH, content: LAUNCHER, mode: 0o755, isSecret: false }
 
 /** The files of the running program. `node` is undefined for a standalone executable. */
 export interface ProgramFiles {
@@ -54,10 +50,7 @@ export function planSharedProgram(
 ): { readonly steps: readonly Step[]; readonly notes: readonly string[] } {
   const steps =
     node === undefined ? [] : planReplace(SHARED_NODE, ['ln', '-fP', join(programDir, 'node')])
-  const dependentUnit = machine
-    .list(UNIT_DIR)
-    .filter((name) => name !== unit && name.endsWith('.service'))
-    .find((name) => machine.read(join(UNIT_DIR, name))?.includes(PROGRAM_PATH))
+  const dependentUnit = findDependentUnit(unit, machine)
   const isReadable = dependentUnit === undefined || isVisibleToServices(file, machine)
   if (isReadable && machine.realPath(PROGRAM_PATH) === file) return { steps, notes: [] }
   const needsLauncher = node !== undefined && findSystemNode(node, machine) === undefined
@@ -78,6 +71,31 @@ export function planSharedProgram(
     ],
     notes: isFromNpm && !canLink ? [note] : [],
   }
+}
+
+/**
+ * Plans replacing /usr/local/bin/piko with a slot's upgraded program, unless npm manages that
+ * command or another service runs it.
+ */
+export function planSharedUpgrade(
+  { programDir, unit }: Readonly<Record<'programDir' | 'unit', string>>,
+  machine: Machine,
+): Step[] {
+  const head = machine.read(PROGRAM_PATH)?.toString('latin1', 0, LAUNCHER.length) ?? ''
+  const path = head === LAUNCHER ? SHARED_BUNDLE : PROGRAM_PATH
+  const isSymlink = machine.realPath(path) !== join(machine.realPath(dirname(path)), 'piko')
+  const isBundle = machine.stat(join(programDir, 'node')) !== undefined
+  const isSameKind = isBundle === head.startsWith('#!')
+  if (isSymlink || !isSameKind || findDependentUnit(unit, machine) !== undefined) return []
+  return planReplace(path, [...COPY, join(programDir, 'piko')])
+}
+
+/** Finds another service that runs PROGRAM_PATH. */
+function findDependentUnit(unit: string, machine: Machine): string | undefined {
+  return machine
+    .list(UNIT_DIR)
+    .filter((name) => name !== unit && name.endsWith('.service'))
+    .find((name) => machine.read(join(UNIT_DIR, name))?.includes(PROGRAM_PATH))
 }
 
 /** Replaces a file atomically. `command` creates the file that is given as its last argument. */

@@ -9,8 +9,8 @@ import { getOwnCommand } from '../own-command.ts'
  * Marks the detached process, and carries its arguments as JSON. On a command line, other users
  * could read secrets in them, and systemd-run might expand `$`.
  */
-const ARGUMENTS_VARIABLE = 'PIKO_DETACHED_ARGUMENTS'
-const LOCK_PATH = '/run/piko-install.lock'
+export const ARGUMENTS_VARIABLE = 'PIKO_DETACHED_ARGUMENTS'
+export const LOCK_PATH = '/run/piko-install.lock'
 export const JOURNAL_TAG = 'piko-install'
 
 /** Returns the `argv` of `runDetached` in the detached process, and undefined in any other. */
@@ -31,7 +31,7 @@ export async function runDetached(
 ): Promise<number> {
   writeFileSync(LOCK_PATH, '', { mode: 0o600 })
   if (spawnSync('flock', ['--nonblock', LOCK_PATH, 'true']).status === 1)
-    context.warn('Waiting for another piko install or uninstall to finish.\n')
+    context.warn('Waiting for another piko install, upgrade or uninstall to finish.\n')
   const command = ['flock', LOCK_PATH, ...getOwnCommand(), ...words]
   const child = spawn('systemd-run', ['--scope', '--quiet', '--collect', ...command], {
     detached: true,

@@ -11,6 +11,7 @@ import { lookUpId } from './file-access.ts'
 import { readInstallation } from './installation.ts'
 import { commandStep, LOCAL_MACHINE as machine } from './machine.ts'
 import type { ProgramFiles } from './program-plan.ts'
+import { readUpdates } from './read-updates.ts'
 import { getDetachedArguments, runDetached, withJournal } from './run-detached.ts'
 import { type InstallPlan, planInstall, type Service } from './service-plan.ts'
 import { formatSteps } from './systemd.ts'
@@ -19,10 +20,11 @@ const TCP_LISTEN_STATE = '0A'
 
 /** Plans an installation, and prints the plan or applies it in a detached process. */
 export async function runInstall(
-  service: Service,
+  requestedService: Service,
   { argv, isDryRun }: { readonly argv: readonly string[]; readonly isDryRun: boolean },
   context: CommandContext,
 ): Promise<number> {
+  const service = { ...requestedService, updates: readUpdates(requestedService, argv, machine) }
   const plan = planInstall(service, getProgramFiles(), machine)
   // The detached process plans again, once no other installation can change the machine.
   if (!isDryRun && getDetachedArguments(context) === undefined)

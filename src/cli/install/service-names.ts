@@ -44,6 +44,11 @@ export function getAgentServiceNames(name: string): ServiceNames {
   }
 }
 
+/** Returns the NAME in piko-agent@NAME. */
+export function getInstanceName({ unit }: ServiceNames): string {
+  return unit.slice(unit.indexOf('@') + 1, -'.service'.length)
+}
+
 export function defaultStateDir({ stateDirName }: ServiceNames): string {
   return `/var/lib/${stateDirName}`
 }

@@ -1,3 +1,4 @@
+import { generateKeyPairSync } from 'node:crypto'
 import { mkdirSync, mkdtempSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -302,6 +303,9 @@ describe.skipIf(process.platform === 'win32')('piko install --dry-run', () => {
 
   test.each([
     [['agent'], 'or use --config.path'],
+    [[...HTTP, '--update-group=canary'], 'require --update-key'],
+    [[...HTTP, '--update-group=A&b'], 'lowercase letters'],
+    [[...HTTP, '--update-key=missing.pub'], 'neither a file nor a public key'],
     [['agent', 'tcp', 'a'], '<addr> is missing'],
     [['agent', 'http', 'a', 'no address'], 'is not a valid address'],
     [['agent', 'http', '../a', '1'], 'set --name'],
@@ -310,6 +314,19 @@ describe.skipIf(process.platform === 'win32')('piko install --dry-run', () => {
     [['server', '--config.path', file('wrong.yaml', 'prox: 1')], 'unknown key "prox"'],
   ])('the arguments %j are rejected before any change is made', async (argv, text) => {
     expect(await dryRun(argv)).toEqual({ code: 2, text: expect.stringContaining(text) })
+  })
+
+  test('an update key is a file, PEM or base64, and only a public key adds the timer', async () => {
+    const { publicKey, privateKey } = generateKeyPairSync('ed25519')
+    const pem = publicKey.export({ type: 'spki', format: 'pem' })
+    const plan = async (key) =>
+      (await dryRun([...HTTP, '--update-key', key, '--connect.proxy-url=http://a:b@proxy.test']))
+        .text
+    for (const key of [file('update.pub', pem), pem, pem.split('\n')[1]])
+      expect(await plan(key)).toContain('OnUnitInactiveSec=21600s')
+    expect(await plan('none')).not.toContain('piko-update')
+    const privatePem = privateKey.export({ type: 'pkcs8', format: 'pem' })
+    expect(await plan(file('update.pem', privatePem))).toContain('it is a private key')
   })
 
   const DATABASE = ['server', '--state-url=postgres://db/piko']

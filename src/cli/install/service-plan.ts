@@ -11,7 +11,7 @@ import {
   listAgentNames,
 } from './installation.ts'
 import { LISTENER_CONFIG_FILE } from './listener-files.ts'
-import { commandStep, type Machine, type Step } from './machine.ts'
+import { commandStep, fileStep, type Machine, type Step } from './machine.ts'
 import { planProgramCopy, planSharedProgram, type ProgramFiles } from './program-plan.ts'
 import {
   defaultStateDir,
@@ -25,16 +25,13 @@ import {
   generateUnitFile,
   INSTALL_MARKER,
   quoteExecArgument,
+  TRIAL_TIMEOUT,
+  TRIAL_UNIT_DIR,
   UNIT_DIR,
 } from './unit-file.ts'
+import { getStatusDirective, planUpdateFiles, planUpdateTimer } from './update-plan.ts'
+import type { UpdateSettings } from './update-settings.ts'
 
-/**
- * The directory for the unit on trial. It is empty after a reboot and, unlike /run/systemd/system,
- * takes precedence over UNIT_DIR (systemd.unit(5), "Unit File Load Path").
- */
-const TRIAL_UNIT_DIR = '/run/systemd/system.control'
-/** Limits the outage that a hanging program causes. A drop-in can override the timeout. */
-const TRIAL_TIMEOUT = '\n[Service]\nTimeoutStartSec=1min\nTimeoutStartFailureMode=kill\n'
 const SOCKET_TEMPLATE_PATH = join(UNIT_DIR, SOCKET_TEMPLATE_NAME)
 
 /** A program and the settings to run it with. `argv` contains no secrets. */
@@ -60,11 +57,15 @@ export interface Service {
   readonly notes: readonly string[]
   /** Set for an installed agent that gains or loses a listener, and keeps its other settings. */
   readonly listenerChange?: ListenerChange
+  /** Set for an agent with automatic updates. */
+  readonly updates?: UpdateSettings | undefined
 }
 
 /** Listeners, by endpoint ID. */
 export interface ListenerChange {
   readonly added?: string
+  /** Whether `added` replaces a listener of the same endpoint. */
+  readonly isReplacement?: boolean
   readonly removed?: string
   readonly kept: readonly string[]
 }
@@ -121,7 +122,8 @@ export function planInstall(
     prepare: [
       clearSlot,
       ...planProgramCopy(program, slot.programDir, machine),
-      ...(socketUnits.length > 0 ? [unitStep(SOCKET_TEMPLATE_PATH, SOCKET_TEMPLATE)] : []),
+      ...planUpdateFiles(slot, service.updates),
+      ...(socketUnits.length > 0 ? [fileStep(SOCKET_TEMPLATE_PATH, SOCKET_TEMPLATE)] : []),
     ],
     trial: [
       // Stop the service first. A running service could swap files during the chown, and its
@@ -133,7 +135,7 @@ export function planInstall(
       ...planPrivateFiles(service, slot),
       ...access.steps,
       commandStep('mkdir', '-p', TRIAL_UNIT_DIR),
-      unitStep(trialPath, trialText),
+      fileStep(trialPath, trialText),
       ...planReload(installed?.socketUnits ?? [], socketUnits),
     ],
     commit: commit.steps,
@@ -182,14 +184,11 @@ function formatUnit(service: Service, { slot, socketUnits, directives }: UnitPar
     accessDirectives: [
       ...(stateDir === defaultStateDir(names) ? [`StateDirectory=${names.stateDirName}`] : []),
       ...(variables.size > 0 ? [`EnvironmentFile=${join(slot.privateDir, 'environment')}`] : []),
+      ...(service.updates ? [getStatusDirective(names)] : []),
       ...directives,
     ],
   })
   return `${INSTALL_MARKER}\n${text}`
-}
-
-function unitStep(file: string, content: string): Step {
-  return { file, content, mode: 0o644, isSecret: false }
 }
 
 function getSocketNotes({ socketAddresses }: Service): string[] {
@@ -222,7 +221,7 @@ function planDropStaleSockets(
   )
   if (hasAddressFlags || staleLines.size === 0) return []
   const lines = installed.unitText.split('\n').filter((line) => !staleLines.has(line))
-  return [unitStep(join(UNIT_DIR, names.unit), lines.join('\n'))]
+  return [fileStep(join(UNIT_DIR, names.unit), lines.join('\n'))]
 }
 
 /** Plans loading a changed unit, and releasing the sockets that it no longer uses. */
@@ -236,7 +235,7 @@ function planReload(oldSockets: readonly string[], newSockets: readonly string[]
 
 /** Plans making the unit on trial permanent, and removing the previous installation. */
 function planCommit(
-  { names, privateFiles, variables }: Service,
+  { names, privateFiles, variables, updates }: Service,
   { text, program }: { readonly text: string; readonly program: ProgramFiles },
   machine: Machine,
 ): { readonly steps: readonly Step[]; readonly notes: readonly string[] } {
@@ -253,10 +252,11 @@ function planCommit(
         ? [commandStep('cp', '-a', '--remove-destination', unitPath, backupPath)]
         : []),
       commandStep('sync', '-f', next.programDir, UNIT_DIR),
-      unitStep(unitPath, text),
+      fileStep(unitPath, text),
       commandStep('rm', join(TRIAL_UNIT_DIR, unit)),
       // This also reloads the units. `reenable` would leave the service disabled for a moment.
       commandStep('systemctl', 'enable', '--force', unit),
+      ...planUpdateTimer(names, updates, machine),
       commandStep('sync', '-f', UNIT_DIR),
       ...shared.steps,
       commandStep('rm', '-rf', previous.programDir, previous.privateDir, privateDir),
@@ -384,6 +384,7 @@ export function planUninstall(names: ServiceNames, machine: Machine): readonly S
     commandStep('rm', '-f', SOCKET_TEMPLATE_PATH),
   ]
   return [
+    ...planUpdateTimer(names, undefined, machine),
     commandStep('systemctl', 'disable', '--now', unit),
     ...(program === 'server' ? removeSockets : []),
     commandStep('rm', '-rf', join(UNIT_DIR, unit), privateDir),

@@ -5,7 +5,13 @@ import { writeAtomicallySync } from '../../files/atomic-write.ts'
 import { shellQuote } from '../../std/shell-quote.ts'
 import { parseSystemdVersion } from '../notify-command.ts'
 import { formatSudoCommand } from '../own-command.ts'
-import { isRefusedStatus, READY_STATUS } from '../service-status.ts'
+import {
+  type Endpoints,
+  isConnectedExcept,
+  isRefusedStatus,
+  parseDisconnected,
+  READY_STATUS,
+} from '../service-status.ts'
 import type { Step } from './machine.ts'
 import { SYSTEM_PATH } from './unit-file.ts'
 
@@ -14,22 +20,29 @@ import { SYSTEM_PATH } from './unit-file.ts'
  * attention.
  */
 const CONNECT_TIMEOUT_MS = 20_000
+/** How long an agent has to reopen the tunnels that it had before the restart. */
+export const RECONNECT_TIMEOUT_MS = 60_000
 /** How long a service must stay ready, so that a crash on its first requests is noticed. */
 const SETTLE_MS = 2_000
 /** How long a refusal must last. One node may refuse a token that it has not yet learned of. */
 const REFUSED_MS = 3_000
 const POLL_MS = 200
+const RUNNING_STATES = /^(running|reload)/
 const LOG_TAIL_LINES = 20
 /** The first version with the system call group that the units allow, `@system-service`. */
 const SYSTEMD_VERSION_MIN = 239
+
+/** The same check as sd_booted(3). */
+export function hasSystemd(): boolean {
+  return existsSync('/run/systemd/system')
+}
 
 /**
  * Throws unless a supported systemd is running and this process is root. Puts the system's
  * directories first in PATH, which may be that of the user who called sudo.
  */
 export function checkSystemd(): void {
-  // The same check as sd_booted(3).
-  if (!existsSync('/run/systemd/system')) {
+  if (!hasSystemd()) {
     throw new Error(
       'this machine does not run systemd. Configure its service manager to run piko with the ' +
         'same arguments, without "install"; docs/deploy/systemd.md has files for macOS and ' +
@@ -76,46 +89,71 @@ export function applySteps(steps: readonly Step[]): void {
 }
 
 /** Returns the unit's properties from `systemctl show`. `InvocationID` changes on every start. */
-function getUnitState(unit: string): Readonly<Record<string, string | undefined>> {
+export function getUnitState(unit: string): Readonly<Record<string, string | undefined>> {
   const showCommand = [
     'systemctl',
     'show',
-    '--property=Type,SubState,StatusText,InvocationID',
+    '--property=Type,SubState,StatusText,InvocationID,Environment',
     unit,
   ]
   const pairs = [...runCommand(showCommand).matchAll(/^(\w+)=(.*)$/gm)]
   return Object.fromEntries(pairs.map(([, name = '', value]) => [name, value]))
 }
 
-/** `waiting` is an agent that runs but has no tunnel, and has not been refused. */
-export type StartOutcome = 'ready' | 'waiting' | 'refused' | 'failed'
+/** Returns the endpoints of an agent that have no tunnel now. */
+export function readDisconnected(unit: string): Endpoints {
+  const { SubState = '', StatusText = '' } = getUnitState(unit)
+  return RUNNING_STATES.test(SubState) ? parseDisconnected(StatusText) : 'all'
+}
+
+/** Like `readDisconnected`, but gives an agent that is reconnecting the time to do so. */
+export async function waitForTunnels(unit: string): Promise<Endpoints> {
+  const deadlineMs = performance.now() + CONNECT_TIMEOUT_MS
+  for (; ; await wait(POLL_MS)) {
+    const endpoints = readDisconnected(unit)
+    if ((endpoints !== 'all' && endpoints.length === 0) || performance.now() > deadlineMs)
+      return endpoints
+  }
+}
 
 /**
- * Restarts a unit. Stopping and starting are limited only by systemd's own timeouts. An agent
- * counts as refused if all of its listeners are, or the one for `endpointId`.
+ * An agent that runs without all of its tunnels is `disconnected` if it lacks a required one, and
+ * otherwise `waiting`.
  */
-export async function restartUnit(
-  unit: string,
-  settleMs = SETTLE_MS,
-  endpointId?: string,
-): Promise<StartOutcome> {
+export type StartOutcome = 'ready' | 'waiting' | 'disconnected' | 'refused' | 'failed'
+
+export interface RestartOptions {
+  readonly settleMs?: number | undefined
+  /** An agent counts as refused if all of its listeners are, or the one for this endpoint. */
+  readonly endpointId?: string | undefined
+  readonly ignoresRefusal?: boolean
+  /** The endpoints that need not connect, URL-encoded. By default, none has to. */
+  readonly optionalEndpoints?: Endpoints
+}
+
+/** Restarts a unit. Stopping and starting are limited only by systemd's own timeouts. */
+export async function restartUnit(unit: string, options: RestartOptions): Promise<StartOutcome> {
+  const { settleMs = SETTLE_MS, endpointId, ignoresRefusal, optionalEndpoints = 'all' } = options
   if (spawnSync('systemctl', ['restart', unit]).status !== 0) return 'failed'
   const invocationId = getUnitState(unit)['InvocationID']
-  let outcome: StartOutcome = 'waiting'
-  let refusedMs = 0
-  let deadlineMs = performance.now() + CONNECT_TIMEOUT_MS
-  for (; performance.now() < deadlineMs; await wait(POLL_MS)) {
+  const startMs = performance.now()
+  let [refusedMs, lastUnreadyMs, lastDisconnectedMs] = [0, 0, 0]
+  for (; ; await wait(POLL_MS)) {
     const { Type, SubState = '', StatusText = '', InvocationID } = getUnitState(unit)
-    if (InvocationID !== invocationId || !/^(running|reload)/.test(SubState)) return 'failed'
-    if (isRefusedStatus(StatusText, endpointId)) refusedMs += POLL_MS
+    const elapsedMs = performance.now() - startMs
+    if (InvocationID !== invocationId || !RUNNING_STATES.test(SubState)) return 'failed'
+    if (ignoresRefusal !== true && isRefusedStatus(StatusText, endpointId)) refusedMs += POLL_MS
     if (refusedMs >= REFUSED_MS) return 'refused'
     // A hand-written unit of another type reports no status.
-    const isReady = StatusText === READY_STATUS || Type !== 'notify'
-    if (outcome === 'ready' || !isReady) continue
-    outcome = 'ready'
-    deadlineMs = performance.now() + settleMs
+    if (StatusText === READY_STATUS || Type !== 'notify') {
+      if (elapsedMs - lastUnreadyMs >= settleMs) return 'ready'
+      continue
+    }
+    lastUnreadyMs = elapsedMs
+    if (!isConnectedExcept(StatusText, optionalEndpoints)) lastDisconnectedMs = elapsedMs
+    if (lastDisconnectedMs >= RECONNECT_TIMEOUT_MS) return 'disconnected'
+    if (elapsedMs >= Math.max(CONNECT_TIMEOUT_MS, lastDisconnectedMs + settleMs)) return 'waiting'
   }
-  return outcome
 }
 
 /**

@@ -8,6 +8,13 @@ export const PROGRAM_PATH = '/usr/local/bin/piko'
  */
 export const LIB_DIR = '/usr/local/lib/piko'
 export const UNIT_DIR = '/etc/systemd/system'
+/**
+ * The directory for the unit on trial. It is empty after a reboot and, unlike /run/systemd/system,
+ * takes precedence over UNIT_DIR (systemd.unit(5), "Unit File Load Path").
+ */
+export const TRIAL_UNIT_DIR = '/run/systemd/system.control'
+/** Limits the outage that a hanging program causes. A drop-in can override the timeout. */
+export const TRIAL_TIMEOUT = '\n[Service]\nTimeoutStartSec=1min\nTimeoutStartFailureMode=kill\n'
 
 /** The first line of each unit that `piko install` writes. */
 export const INSTALL_MARKER =

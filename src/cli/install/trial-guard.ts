@@ -1,0 +1,45 @@
+import { existsSync, rmSync } from 'node:fs'
+import { getSlots, readInstallation } from './installation.ts'
+import { commandStep, fileStep, LOCAL_MACHINE as machine } from './machine.ts'
+import { LOCK_PATH } from './run-detached.ts'
+import type { ServiceNames } from './service-names.ts'
+import { applySteps, waitForTunnels } from './systemd.ts'
+import { TRIAL_UNIT_DIR, UNIT_DIR } from './unit-file.ts'
+
+/**
+ * Makes sure that an agent returns to its committed unit if this process dies during a trial. A
+ * transient service waits for the installer's lock, which the kernel releases however the installer
+ * exits, and then runs a recovery script unless the installer has removed it. The script needs
+ * neither Piko nor disk space. A reboot needs no guard, because it ends the trial.
+ */
+export function startTrialGuard(names: ServiceNames): void {
+  if (names.program !== 'agent' || readInstallation(names, machine)?.isHandWritten !== false) return
+  const { unit } = names
+  const { programDir, privateDir } = getSlots(names, machine).next
+  const path = getScriptPath(unit)
+  const script = `rm -f ${TRIAL_UNIT_DIR}/${unit}
+grep -qF ${programDir}/ ${UNIT_DIR}/${unit}
+[ $? != 1 ] || rm -rf ${programDir} ${privateDir}
+systemctl daemon-reload
+systemctl restart ${unit}
+rm ${path}
+`
+  const flags = ['--quiet', '--collect', `--description=Guard for the upgrade of ${unit}`]
+  const command = ['flock', LOCK_PATH, 'sh', '-c', `[ ! -e ${path} ] || sh ${path}`]
+  applySteps([commandStep('systemd-run', ...flags, ...command), fileStep(path, script)])
+}
+
+export function cancelTrialGuard(unit: string): void {
+  rmSync(getScriptPath(unit), { force: true })
+}
+
+/** Ends an abandoned trial, in case this process got the lock before that trial's guard did. */
+export async function recoverTrial(unit: string): Promise<void> {
+  if (!existsSync(getScriptPath(unit))) return
+  applySteps([commandStep('sh', getScriptPath(unit))])
+  await waitForTunnels(unit)
+}
+
+function getScriptPath(unit: string): string {
+  return `/run/${unit}.recover`
+}

@@ -1,0 +1,75 @@
+import {
+  closeSync,
+  constants,
+  fstatSync,
+  lstatSync,
+  openSync,
+  readFileSync,
+  readlinkSync,
+} from 'node:fs'
+import { isAbsolute, join } from 'node:path'
+import type { Machine } from './machine.ts'
+
+const FILE_BYTES_MAX = 16 * 2 ** 20
+/** Linux's own limit (path_resolution(7)). */
+const SYMLINKS_MAX = 40
+/** The IDs that systemd allocates for DynamicUser (systemd.exec(5)). */
+const [DYNAMIC_ID_MIN, DYNAMIC_ID_MAX] = [61_184, 65_519]
+
+/** The users and groups that may have write access to a file. */
+export type Writers = Readonly<Record<'hasUser' | 'hasGroup', (id: number) => boolean>>
+
+export const ONLY_ROOT: Writers = { hasUser: (uid) => uid === 0, hasGroup: (gid) => gid === 0 }
+
+/** Returns everyone but the users of Piko's services, and their groups. */
+export function getNonServiceWriters(machine: Machine): Writers {
+  const excludeServices = (file: string) => {
+    const ids = new Set(
+      String(machine.read(file) ?? '')
+        .split('\n')
+        .filter((line) => /(^|[:,])piko-(agent|server)/.test(line))
+        .map((line) => Number(line.split(':')[2])),
+    )
+    return (id: number) => !ids.has(id) && (id < DYNAMIC_ID_MIN || id > DYNAMIC_ID_MAX)
+  }
+  return { hasUser: excludeServices('/etc/passwd'), hasGroup: excludeServices('/etc/group') }
+}
+
+/**
+ * Whether an absolute path exists, and only `writers` can change what it contains. Checks every
+ * directory and symlink on the way, from the top, so that nobody else can change the answer later.
+ */
+export function isTrustedPath(path: string, writers: Writers): boolean {
+  const names = path.split('/')
+  let [directory, symlinkCount] = ['/', 0]
+  for (let name = names.shift(); name !== undefined; name = names.shift()) {
+    const entry = join(directory, name)
+    const stats = lstatSync(entry, { throwIfNoEntry: false })
+    if (stats === undefined || !writers.hasUser(stats.uid)) return false
+    if (stats.isSymbolicLink()) {
+      if (++symlinkCount > SYMLINKS_MAX) return false
+      const target = readlinkSync(entry)
+      names.unshift(...target.split('/'))
+      if (isAbsolute(target)) directory = '/'
+      continue
+    }
+    // In a sticky directory, such as /tmp, users can replace only their own entries.
+    const isSticky = stats.isDirectory() && (stats.mode & 0o1000) !== 0
+    if (!isSticky && (stats.mode & (writers.hasGroup(stats.gid) ? 0o002 : 0o022)) !== 0)
+      return false
+    directory = entry
+  }
+  return true
+}
+
+/** Reads a regular file of limited size. Never waits for a pipe. */
+export function readSmallFile(path: string): string {
+  const descriptor = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
+  try {
+    const stats = fstatSync(descriptor)
+    if (stats.isFile() && stats.size <= FILE_BYTES_MAX) return readFileSync(descriptor, 'utf8')
+    throw new Error(`${path} is not a regular file, or is too large`)
+  } finally {
+    closeSync(descriptor)
+  }
+}

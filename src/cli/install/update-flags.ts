@@ -1,0 +1,30 @@
+import { duration } from '../../config/schema/number-fields.ts'
+import { section } from '../../config/schema/section.ts'
+import { text } from '../../config/schema/text-fields.ts'
+import { DEFAULT_UPDATE_GROUP, UPDATE_GROUP_PATTERN } from '../../protocol/updates.ts'
+
+/** The flags of `piko install agent` that control automatic updates. */
+export const updateFlags = section({
+  updateKey: text({
+    ifEmpty: 'refused',
+    help:
+      'Enables automatic updates to builds that this key signed. A file of public keys, or the ' +
+      'base64 text of a PEM public key on one line. The holder of the private key can run code ' +
+      'as root on this machine. "none" disables updates. A reinstall keeps the update settings.',
+  }),
+  updateGroup: text({
+    ifEmpty: 'refused',
+    default: DEFAULT_UPDATE_GROUP,
+    help: 'Group whose rollout this agent follows.',
+    check: (group) =>
+      UPDATE_GROUP_PATTERN.test(group)
+        ? undefined
+        : 'a group has up to 63 lowercase letters, digits, dots, - and _',
+  }),
+  updateIntervalMs: duration({
+    default: '6h',
+    min: '1m',
+    max: '30d',
+    help: 'Time between checks for an update. A random delay adds up to a sixth.',
+  }),
+})

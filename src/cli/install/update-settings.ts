@@ -1,0 +1,48 @@
+import { join } from 'node:path'
+import { formatKeyFingerprint } from '../../auth/key-fingerprint.ts'
+import { parseUpdateKeys } from '../../auth/release-signature.ts'
+import { shapeValidator, tryParseJson } from '../../std/shape.ts'
+import type { Slot } from './installation.ts'
+import type { Machine } from './machine.ts'
+
+/** Is in a slot's program directory, so the commit switches the program and its keys together. */
+export const UPDATE_SETTINGS_FILE = 'updates.json'
+
+export interface UpdateSettings {
+  /** The pinned public keys, in PEM. */
+  readonly keys: string
+  readonly group: string
+  readonly interval_s: number
+  /** Copies of the files with the agent's connection settings, by path. May contain secrets. */
+  readonly files: Readonly<Record<string, unknown>>
+}
+
+const settingsShape = shapeValidator({
+  keys: 'text',
+  group: 'text',
+  interval_s: 'integer',
+  files: 'object',
+})
+
+/** Returns undefined if updates are off. Throws for a damaged file, which must not unpin a key. */
+export function readUpdateSettings(
+  { programDir }: Slot,
+  machine: Machine,
+): UpdateSettings | undefined {
+  const path = join(programDir, UPDATE_SETTINGS_FILE)
+  if (machine.stat(path) === undefined) return undefined
+  const content = machine.read(path)
+  if (content === undefined) throw new Error(`cannot read ${path}; use sudo`)
+  const settings = settingsShape(tryParseJson(String(content)))
+  if (settings !== undefined) return settings
+  throw new Error(`${path} is damaged; delete it, and install the agent again with --update-key`)
+}
+
+export function listFingerprints({ keys }: UpdateSettings): string[] {
+  return parseUpdateKeys(keys).map(({ fingerprint }) => formatKeyFingerprint(fingerprint))
+}
+
+export function describeUpdates(settings: UpdateSettings): string {
+  const signers = listFingerprints(settings).join(' or ')
+  return `automatic, in group ${settings.group}, signed by ${signers}`
+}

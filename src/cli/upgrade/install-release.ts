@@ -1,0 +1,121 @@
+import { spawnSync } from 'node:child_process'
+import { statfsSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import type { CommandContext } from '../command.ts'
+import { readVersion } from '../install/describe-upgrade.ts'
+import { LOCAL_MACHINE as machine } from '../install/machine.ts'
+import { runTrial, type TrialResult } from '../install/run-trial.ts'
+import { getInstanceName } from '../install/service-names.ts'
+import { applySteps, RECONNECT_TIMEOUT_MS, waitForTunnels } from '../install/systemd.ts'
+import { LIB_DIR, SYSTEM_PATH, UNIT_DIR } from '../install/unit-file.ts'
+import { getUpdatePaths } from '../install/update-state.ts'
+import { downloadFile } from './download-file.ts'
+import { type Release, selectRelease } from './select-release.ts'
+import { UpgradeError } from './upgrade-error.ts'
+import { planUpgrade, type UpgradePlan } from './upgrade-plan.ts'
+import type { UpgradeTarget } from './upgrade-target.ts'
+
+const MIB = 2 ** 20
+/** The space that an upgrade leaves free, for the agent and for a rollback. */
+const SPARE_BYTES = 16 * MIB
+const SELF_CHECK_TIMEOUT_MS = 150_000
+const SELF_CHECK_TRIES = 3
+
+/** Downloads a release into the unused slot, and tests it. Does not affect the running agent. */
+export async function stageRelease(target: UpgradeTarget, release: Release): Promise<UpgradePlan> {
+  const { names, client, next } = target
+  const { file, version } = release
+  checkSpace(target, file.size)
+  const path = await downloadFile({ client, file, directory: getUpdatePaths(names).downloads })
+  const plan = planUpgrade(target, { ...release, path }, machine)
+  checkSpace(target)
+  applySteps(plan.prepare)
+  const command = [join(next.programDir, 'piko')]
+  const reportedVersion = readVersion({ command, unitText: plan.unitText })?.split(' ')[0]
+  if (reportedVersion === undefined)
+    throw new UpgradeError('self-check', `${file.name} does not run on this machine`)
+  if (reportedVersion !== version)
+    throw new UpgradeError('self-check', `${file.name} reports the version ${reportedVersion}`)
+  await checkUpdater(target)
+  return plan
+}
+
+/** Assumes that the new program is as large as the installed one. */
+function checkSpace({ names, previous }: UpgradeTarget, downloadBytes = 0): void {
+  const programBytes = statSync(join(previous.programDir, 'piko')).size
+  const needs = [
+    [getUpdatePaths(names).directory, downloadBytes],
+    [LIB_DIR, programBytes],
+    [UNIT_DIR, 0],
+  ] as const
+  for (const [path, bytes] of needs) {
+    const { bavail, bsize } = statfsSync(path)
+    if (bavail * bsize >= bytes + SPARE_BYTES) continue
+    const neededMib = Math.ceil((bytes + SPARE_BYTES) / MIB)
+    throw new UpgradeError('disk-full', `${path} needs ${neededMib} MiB of free space`)
+  }
+}
+
+/**
+ * Rejects a program that could not fetch and verify the next update. Later releases must keep this
+ * contract: the command exits with 0, and prints the name of the unit.
+ */
+async function checkUpdater(target: UpgradeTarget): Promise<void> {
+  const { names, next, settings, client } = target
+  const flags = [
+    `--name=${getInstanceName(names)}`,
+    '--check',
+    ...(settings ? ['--automatic'] : []),
+  ]
+  for (let count = 1; ; count++) {
+    const { status, stdout, stderr, error } = spawnSync(
+      join(next.programDir, 'piko'),
+      ['upgrade', ...flags],
+      {
+        cwd: '/',
+        env: { ...process.env, PATH: `${next.programDir}:${SYSTEM_PATH}` },
+        encoding: 'utf8',
+        timeout: SELF_CHECK_TIMEOUT_MS,
+        killSignal: 'SIGKILL',
+      },
+    )
+    if (status === 0 && stdout.includes(names.unit)) return
+    // The new program is not to blame if this one fails too.
+    await selectRelease(await client.fetchOffer(settings?.group), target)
+    if (count < SELF_CHECK_TRIES) continue
+    const cause = error ?? (stderr.trim() || undefined)
+    throw new UpgradeError('self-check', 'the new version cannot check for updates', { cause })
+  }
+}
+
+/** Restarts the agent from the staged slot. Rejects after a rollback. */
+export async function activateRelease(
+  target: UpgradeTarget,
+  plan: UpgradePlan,
+  context: CommandContext,
+): Promise<TrialResult> {
+  const { names } = target
+  const optionalEndpoints = await waitForTunnels(names.unit)
+  const restart = { optionalEndpoints, ignoresRefusal: optionalEndpoints === 'all' }
+  const result = await runTrial({ names, plan, restart }, context)
+  if (result.isCommitted) return result
+  checkSpace(target)
+  throw explainRollback(result)
+}
+
+/** Blames the new version only if the previous one did better after the rollback. */
+export function explainRollback({ outcome, restoredOutcome, error }: TrialResult): UpgradeError {
+  if (error !== undefined) return new UpgradeError('install', 'a step failed', { cause: error })
+  if (outcome === 'failed') {
+    return restoredOutcome === 'failed'
+      ? new UpgradeError('inconclusive', 'neither the new nor the previous version starts')
+      : new UpgradeError('crashed', 'the new version exited or did not start')
+  }
+  if (restoredOutcome !== 'ready' && restoredOutcome !== 'waiting')
+    return new UpgradeError('inconclusive', 'neither the new nor the previous version connects')
+  const failure =
+    outcome === 'refused'
+      ? 'was refused by the server'
+      : `did not connect within ${RECONNECT_TIMEOUT_MS / 1_000}s`
+  return new UpgradeError('not-connected', `the new version ${failure}`)
+}

@@ -1,0 +1,69 @@
+import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'
+import { isSecureUrl } from '../../net/http/secure-url.ts'
+import { readText, sendRequest } from '../../net/outbound/http-request.ts'
+import { ClientTls } from '../../net/tls/client-tls.ts'
+import {
+  DEFAULT_UPDATE_GROUP,
+  parseUpdateOffer,
+  UPDATE_OFFER_BYTES_MAX,
+  UPDATE_PATH,
+  type UpdateOffer,
+} from '../../protocol/updates.ts'
+import { buildHttpUrl, parseProxyUrl } from '../../sdk/connect/piko-url.ts'
+import { tryParseJson } from '../../std/shape.ts'
+import type { AgentConnection } from '../install/agent-connection.ts'
+import { UpgradeError } from './upgrade-error.ts'
+
+/** Limits a whole request for a document, and each silence during a download. */
+export const REQUEST_TIMEOUT_MS = 60_000
+
+/** Sends requests to an agent's server. It sends no token, and follows no redirects. */
+export class UpdateClient {
+  readonly origin: string
+  /** Whether a response is known to come from the server. */
+  readonly isAuthenticated: boolean
+  private readonly url: string
+  private readonly tls: ClientTls
+  private readonly proxyUrl: URL | undefined
+
+  constructor({ url, proxyUrl, tls }: AgentConnection) {
+    const httpUrl = buildHttpUrl(url, '/')
+    this.origin = httpUrl.origin
+    this.isAuthenticated = isSecureUrl(httpUrl) && tls.insecureSkipVerify !== true
+    this.url = url
+    this.tls = new ClientTls(tls)
+    this.proxyUrl = proxyUrl === '' ? undefined : parseProxyUrl(proxyUrl)
+  }
+
+  async get(
+    target: string,
+    signal: AbortSignal,
+    headers: OutgoingHttpHeaders = {},
+  ): Promise<IncomingMessage> {
+    const [path = '', query] = target.split('?')
+    const url = buildHttpUrl(this.url, path)
+    for (const [name, value] of new URLSearchParams(query)) url.searchParams.set(name, value)
+    return sendRequest({ url, tls: this.tls, proxyUrl: this.proxyUrl, headers, signal })
+  }
+
+  async fetchText(target: string): Promise<string> {
+    try {
+      const response = await this.get(target, AbortSignal.timeout(REQUEST_TIMEOUT_MS))
+      if (response.statusCode === 200) return await readText(response, UPDATE_OFFER_BYTES_MAX)
+      response.destroy()
+      const hint = 'updates need downloads.enabled, and HTTPS to the host of upstream.public_url'
+      const isRefusal = response.statusCode === 403 || response.statusCode === 404
+      throw new Error(`status ${response.statusCode}${isRefusal ? `; ${hint}` : ''}`)
+    } catch (cause) {
+      throw new UpgradeError('download', `cannot check for updates at ${this.origin}`, { cause })
+    }
+  }
+
+  async fetchOffer(group = DEFAULT_UPDATE_GROUP): Promise<UpdateOffer> {
+    const offer = parseUpdateOffer(
+      tryParseJson(await this.fetchText(`${UPDATE_PATH}?group=${group}`)),
+    )
+    if (offer !== undefined) return offer
+    throw new UpgradeError('download', `${this.origin} sent an invalid update offer`)
+  }
+}
