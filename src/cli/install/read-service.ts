@@ -58,6 +58,9 @@ export const AGENT_SCHEMAS: ReadonlyMap<string, Section> = new Map<string, Secti
 /** systemd before 254 has no restart backoff, so a refused agent must not exit. */
 export const RETRY_REFUSED_FLAG = '--connect.retry-refused'
 
+/** The service reads this directory in place. The files in other flags are copied. */
+const DIRECTORY_FLAG = 'downloads.dir'
+
 const SUDO_DATABASE_NOTE =
   'the service gets no PG* variables. sudo removes them; if state_url relies on any, use sudo -E'
 
@@ -207,7 +210,9 @@ export function buildService(
   if (configFile !== undefined) flags.unshift(`--config.path=${configFile}`)
   if (expandsEnv) flags.push('--config.expand-env')
   const flagValues = new Set(
-    [...commandLine.flags.values()].flat().map((occurrence) => occurrence.text),
+    [...commandLine.flags]
+      .flatMap(([flag, occurrences]) => (flag === DIRECTORY_FLAG ? [] : occurrences))
+      .map((occurrence) => occurrence.text),
   )
   const headerFiles = listeners
     .map(toRewriteSettings)
@@ -308,6 +313,8 @@ export function* buildUnitFlags(
     ).entries()) {
       if (text === '') {
         yield `--${flag}=`
+      } else if (flag === DIRECTORY_FLAG) {
+        yield `--${flag}=${resolve(invocation.cwd, text)}`
       } else if (field.file === true) {
         const isMissing = invocation.machine.stat(resolve(invocation.cwd, text)) === undefined
         if (isMissing && field.options.mayBeErased === true) continue

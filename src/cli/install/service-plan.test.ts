@@ -294,6 +294,7 @@ describe.skipIf(process.platform === 'win32')('piko install --dry-run', () => {
     [['agent', '--labels', 'a=%n $b "c"', 'tcp', 'a', '1'], {}, String.raw`=a=%%n $$b \"c\""`],
     [['agent', 'network', 'a', '--allow', '10.0.0.0/8:80'], {}, 'agent network a --allow='],
     [['agent', '--config.path', config, '--config.expand-env'], { PORT: '1' }, '@planned.service'],
+    [['server', '--downloads.dir', folder], {}, `--downloads.dir=${folder}`],
     [['server', '--cluster.secret', 's3cret'.repeat(8)], {}, '--cluster.secret-file=/etc/'],
   ])('a dry run of %j with the environment %j prints no secrets', async (argv, env, expected) => {
     const { text } = await dryRun(argv, env)
