@@ -94,7 +94,9 @@ test.each([...Object.keys(PROBLEM_CODES), 'of-a-later-release', 'constructor'])(
     ])
     expect(checks.filter(({ status }) => status !== 'ok')).toMatchObject([
       {
-        status: /-(expiring|stripped|bypassed|risk|shared|only)$/.test(code) ? 'warning' : 'error',
+        status: /-(expiring|stripped|bypassed|risk|shared|only|failed|stalled)$/.test(code)
+          ? 'warning'
+          : 'error',
         detail: `n1, n2: bad (${code}, since T1)`,
         advice: 'mend',
       },
