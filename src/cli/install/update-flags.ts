@@ -1,7 +1,7 @@
 import { duration } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
-import { DEFAULT_UPDATE_GROUP, UPDATE_GROUP_PATTERN } from '../../protocol/updates.ts'
+import { DEFAULT_UPDATE_GROUP, validateUpdateGroup } from '../../protocol/updates.ts'
 
 /** The flags of `piko install agent` that control automatic updates. */
 export const updateFlags = section({
@@ -16,10 +16,7 @@ export const updateFlags = section({
     ifEmpty: 'refused',
     default: DEFAULT_UPDATE_GROUP,
     help: 'Group whose rollout this agent follows.',
-    check: (group) =>
-      UPDATE_GROUP_PATTERN.test(group)
-        ? undefined
-        : 'a group has up to 63 lowercase letters, digits, dots, - and _',
+    check: validateUpdateGroup,
   }),
   updateIntervalMs: duration({
     default: '6h',

@@ -7,7 +7,7 @@ import {
 import { DOWNLOAD_PATH } from '../../net/http/port-routes.ts'
 import { isSelected, type UpdateOffer } from '../../protocol/updates.ts'
 import { CHECKSUMS_FILE } from '../../server/features/downloads/settings.ts'
-import { isNewerVersion } from '../install/is-newer-version.ts'
+import { isNewerVersion } from '../../auth/is-newer-version.ts'
 import type { UpdateSettings } from '../install/update-settings.ts'
 import type { UpdateState } from '../install/update-state.ts'
 import type { RemoteFile } from './download-file.ts'

@@ -1,3 +1,4 @@
+import { isNewerVersion } from '../../../auth/is-newer-version.ts'
 import { isSelected } from '../../../protocol/updates.ts'
 import { compareNaturally } from '../../../std/natural-order.ts'
 import type { UpdateCohort } from '../update-reports.ts'
@@ -29,9 +30,7 @@ export function isCurrentFailure(failure: UpdateCohort['failed'], rollout: Rollo
 }
 
 export function needsUpdate({ version }: { readonly version: string }, rollout: Rollout): boolean {
-  // The suffix sorts a release after its prereleases.
-  const toSortKey = (text: string): string => (text.includes('-') ? text : `${text}~`)
-  return compareNaturally(toSortKey(version), toSortKey(rollout.version)) < 0
+  return version !== rollout.version && !isNewerVersion(version, rollout.version)
 }
 
 export function countDevices(cohorts: readonly UpdateCohort[]): number {
