@@ -178,6 +178,7 @@ export abstract class Connection<Host extends ConnectionOwner> {
   tick(nowMs: number): void {
     this.streams.nowMs = nowMs
     this.streams.resetStalledStreams()
+    if (!this.hasClosed) this.streams.deferredResets?.sendDue(this.streams.writer, nowMs)
   }
 
   /**
@@ -314,6 +315,7 @@ export abstract class Connection<Host extends ConnectionOwner> {
 
   /** Handles DATA (§6.1). Discarded DATA still counts against the connection window. */
   private onData(frame: Frame): void {
+    if ((frame.flags & Flag.endStream) !== 0) this.streams.deferredResets?.cancel(frame.streamId)
     const hasEndStreamFlag = (frame.flags & Flag.endStream) !== 0
     const endsStream = hasEndStreamFlag && this.streams.get(frame.streamId) !== undefined
     if (frame.payload.length < TINY_DATA_BYTES && !endsStream) {
@@ -483,7 +485,10 @@ export abstract class Connection<Host extends ConnectionOwner> {
     if (frameAction === 'ignore') {
       // Count only HEADERS and RST_STREAM against the flood limit. WINDOW_UPDATE was already
       // counted, and a full window of DATA may legitimately be in flight after a reset.
-      if (event === 'headers' || event === 'reset') this.checkFloodLimit('noop')
+      if (event === 'headers' || event === 'reset') {
+        this.streams.deferredResets?.cancel(id)
+        this.checkFloodLimit('noop')
+      }
       return undefined
     }
     const code = frameAction === 'fail' ? ErrorCode.protocol : ErrorCode.streamClosed

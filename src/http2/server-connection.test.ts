@@ -289,3 +289,19 @@ test('produces the same events and frames however the input is split', () => {
     }),
   )
 })
+
+test.each([
+  ['completes', 65_535, [frames.data(1, 'x', LAST)], [], []],
+  ['is cancelled', 1, [frames.reset(1, 8)], [], []],
+  ['stalls', 2, [frames.data(1, 'x')], [], ['RST 1 0']],
+  ['is large', 65_536, [], ['RST 1 0'], []],
+])('the reset after an early response to an upload that %s', (_name, length, rest, now, later) => {
+  const server = new ScriptedServer().send(post(1, ['content-length', String(length)]))
+  server.stream(1).respond(OK, true)
+  server.clear()
+  server.stream(1).finish()
+  server.send(...rest).connection.tick(499)
+  expect(server.sent()).toEqual(now)
+  server.clear().connection.tick(500)
+  expect(server.sent()).toEqual(later)
+})

@@ -34,6 +34,8 @@ export interface StreamOwner extends SenderOwner, WindowOwner {
    * may be reset, including the calling stream.
    */
   adjustBufferedBytes(byteCount: number): void
+  /** Schedules the reset of an unfinished upload. Returns false if it must be sent now. */
+  deferReset(streamId: number, remainingBytes: number): boolean
   /** Removes a closed stream. Called before the stream's handler is notified. */
   removeStream(streamId: number, state: ClosedState): void
   /** Called after a closed stream's handler has been notified. */
@@ -323,7 +325,9 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   }
 
   private resetUnfinishedPeer(): void {
-    this.host.writer.writeReset(this.id, this.host.isServer ? ErrorCode.none : ErrorCode.cancel)
+    const { host, id, expectedBytes = Infinity } = this
+    if (!host.isServer) host.writer.writeReset(id, ErrorCode.cancel)
+    else if (!host.deferReset(id, expectedBytes)) host.writer.writeReset(id, ErrorCode.none)
     this.close('aborted', undefined)
   }
 

@@ -11,6 +11,7 @@ import { FrameWriter, type FrameOutput } from '../frame/frame-writer.ts'
 import { ErrorCode } from '../frame/frame.ts'
 import { DEFAULT_SETTINGS, type PeerSettings } from '../frame/settings.ts'
 import { HeaderEncoder } from '../hpack/header-encoder.ts'
+import { DeferredResets } from './deferred-resets.ts'
 import { Http2Stream, type StreamOwner } from './http2-stream.ts'
 import { SendScheduler } from './send-scheduler.ts'
 import { type ClosedState, ClosedStreams, type StreamState } from './stream-state.ts'
@@ -33,6 +34,7 @@ export class StreamSet implements StreamOwner, BufferHolderSet {
   readonly writer: FrameWriter
   readonly floodGuard: FloodGuard
   readonly scheduler = new SendScheduler()
+  deferredResets: DeferredResets | undefined = undefined
   peerSettings = DEFAULT_SETTINGS
   nowMs = 0
   rttMs = 0
@@ -151,6 +153,11 @@ export class StreamSet implements StreamOwner, BufferHolderSet {
     if (budget?.grow(byteCount) === false && byteCount > 0) return false
     this.windowGrowthBytes += byteCount
     return true
+  }
+
+  deferReset(streamId: number, remainingBytes: number): boolean {
+    this.deferredResets ??= new DeferredResets()
+    return this.deferredResets.add(streamId, remainingBytes, this.clockMs())
   }
 
   removeStream(streamId: number, state: ClosedState): void {
