@@ -51,6 +51,10 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
       [`piko_endpoint_errors_total{${OF_NODE}, endpoint="other", reason="no_upstreams"}`]:
         growing(60),
       [`piko_endpoint_requests_total{${OF_NODE}, endpoint="other", status="5xx"}`]: growing(60),
+      [`piko_endpoint_errors_total{${OF_NODE}, endpoint="public-a--b", reason="no_upstreams"}`]:
+        growing(60),
+      [`piko_endpoint_requests_total{${OF_NODE}, endpoint="public-a--b", status="5xx"}`]:
+        growing(60),
     },
     labels: { job: 'piko', endpoint: 'a' },
     value: '100%',

@@ -19,6 +19,8 @@ groups:
         expr: |
           sum by (job, endpoint) (rate(piko_endpoint_errors_total{
             endpoint!="other", reason!~"client_.*|refused"
+          }[5m]) unless rate(piko_endpoint_errors_total{
+            endpoint=~"(local|(public|private)-.+)--.+", reason="no_upstreams"
           }[5m]))
             / sum by (job, endpoint) (rate(piko_endpoint_requests_total[5m])) > 0.5
         for: 5m

@@ -49,7 +49,7 @@ function startNode() {
   })
   telemetry.watch(view.watcher)
   calls.handle('n1', ...view.handlers)
-  return { view, telemetry, counts }
+  return { view, telemetry, counts, table }
 }
 
 function request(
@@ -190,4 +190,19 @@ test.each([
     (await view.read({ tenant: '' })).failing,
   ])
     expect(endpoints.map((endpoint) => endpoint.endpoint_id).toSorted()).toEqual(ids)
+})
+
+test('TrafficView: requests that arrived while a share was stopped do not make it fail', async () => {
+  const { view, telemetry, table } = startNode()
+  vi.spyOn(table, 'countUpstreams').mockReturnValue(1)
+  request(telemetry, 'local--restarted', 'no_upstreams')
+  request(telemetry, 'local--broken', 'timeout')
+  vi.advanceTimersByTime(STEP_MS + 1_000)
+  const { health } = await view.readByEndpoint({ canReadPrivate: true })
+  expect(health).toHaveLength(2)
+  for (const endpoints of [
+    health.filter((endpoint) => endpoint.failing || endpoint.last_error),
+    (await view.read({ tenant: '' })).failing,
+  ])
+    expect(endpoints).toMatchObject([{ endpoint_id: 'local--broken' }])
 })

@@ -94,7 +94,10 @@ export class TrafficView implements TrafficReader {
     ),
     createCallHandler(FAILING_ENDPOINTS_CALL, () =>
       findTopFailing(
-        this.watcher.reportLastMinute().filter(({ routeKey }) => !this.isStoppedShare(routeKey)),
+        this.watcher
+          .reportLastMinute()
+          .filter(({ routeKey }) => !this.isStoppedShare(routeKey))
+          .map((report) => this.withoutShareDowntime(report)),
         FAILING_ENDPOINTS_MAX,
       ),
     ),
@@ -187,18 +190,33 @@ export class TrafficView implements TrafficReader {
     const { results } = await gather(this.options.calls, nodeIds, HEALTH_CALL, query)
     return mergeHealthReports(results.flat()).map((report) => {
       const health = toHealthDocument(report, canReadPrivate)
-      if (!this.isStoppedShare(report.routeKey)) return health
-      return Object.assign(health, { failing: false, stopped_share: true })
+      if (this.isStoppedShare(report.routeKey))
+        return Object.assign(health, { failing: false, stopped_share: true })
+      const hasRestarted =
+        this.isShare(report.routeKey) && report.lastError?.cause === 'no_upstreams'
+      return hasRestarted
+        ? Object.assign(health, { failing: false, last_error: undefined })
+        : health
     })
   }
 
   /** Shares are temporary, so requests that still arrive for an offline one are not an outage. */
   private isStoppedShare(routeKey: RouteKey): boolean {
+    return this.isShare(routeKey) && this.options.table.countUpstreams(routeKey) === 0
+  }
+
+  private withoutShareDowntime(report: EndpointErrors): EndpointErrors {
+    if (!this.isShare(report.routeKey)) return report
+    const errors = Object.entries(report.errors).filter(([cause]) => cause !== 'no_upstreams')
+    return { ...report, errors: Object.fromEntries(errors) }
+  }
+
+  private isShare(routeKey: RouteKey): boolean {
     const { tenantId, endpointId } = splitRouteKey(routeKey)
     const isShare =
       endpointId.startsWith(ANONYMOUS_PREFIX) ||
       (this.isSharingEnabled && isReservedName(endpointId))
-    return isShare && tenantId === '' && this.options.table.countUpstreams(routeKey) === 0
+    return isShare && tenantId === ''
   }
 
   /** Fetches the failing endpoints from the given nodes. Older releases do not report any. */
