@@ -83,6 +83,8 @@ export interface AgentOptions {
    * `exclusive`, so that a stalled tunnel cannot recover without this check.
    */
   readonly checkDial?: (listenerId: string) => Promise<void>
+  /** Returns the claim time that new listeners announce. */
+  readonly getClaimedAtMs?: () => number | undefined
   readonly onRequest?: (request: FinishedRequest) => void
   /** Whether no other agent serves this agent's endpoints, as is the case for a share. */
   readonly isSoleUpstream?: boolean
@@ -470,6 +472,7 @@ export class Agent implements Reloadable<AgentConfig> {
       announcement: buildAnnouncementHeaders({
         outageTimeoutMs,
         listenerId,
+        claimedAtMs: this.options.getClaimedAtMs?.(),
         name: name === '' ? undefined : name,
         features: [...features, 'verified-callers', ...(checkDial ? (['exclusive'] as const) : [])],
         affinity: parseAffinityMode(affinity),

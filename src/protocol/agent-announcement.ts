@@ -57,6 +57,8 @@ export interface AgentAnnouncement extends ListenerBalancingOptions {
   readonly affinity: AffinityMode
   /** The listener's response timeout, if announced. */
   readonly timeoutMs?: number | undefined
+  /** When a share found its name free, as Unix time on a node. The latest claim wins. */
+  readonly claimedAtMs?: number | undefined
 }
 
 /** Defaults for agents that announce nothing: the Go Piko, and builds that predate the header. */
@@ -99,6 +101,7 @@ function formatAgentHeader({
   weight,
   priority,
   timeoutMs,
+  claimedAtMs,
   ...stringFields
 }: AgentAnnouncement): string {
   const members: [string, DictionaryMember['value'], ReadonlyMap<string, string>?][] = [
@@ -112,6 +115,7 @@ function formatAgentHeader({
   if (weight !== DEFAULT_BALANCING.weight) members.push(['weight', weight])
   if (priority !== DEFAULT_BALANCING.priority) members.push(['priority', priority])
   if (timeoutMs !== undefined) members.push(['timeout', Math.ceil(timeoutMs)])
+  if (claimedAtMs !== undefined) members.push(['claimed', claimedAtMs])
   if (labels.size > 0) members.push(['labels', true, labels])
   const nonEmptyMembers = members.filter(([, value]) => value !== '')
   return serializeDictionary(
@@ -151,9 +155,11 @@ export function parseAgentAnnouncement(
   if (malformedKey !== undefined)
     return { error: `${MEMBER_NAMES[malformedKey] ?? malformedKey} is malformed` }
   const timeoutMs = members.get('timeout')?.value
+  const claimedAtMs = members.get('claimed')?.value
   return {
     ...announcement,
     ...(typeof timeoutMs === 'number' && { timeoutMs }),
+    ...(typeof claimedAtMs === 'number' && { claimedAtMs }),
   } as AgentAnnouncement
 }
 

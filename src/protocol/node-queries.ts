@@ -63,7 +63,9 @@ export interface EndpointStatus {
   readonly access_description: string
   /** The endpoint's tunnels in the cluster. One listener can have several. */
   readonly listeners: number
-  /** Only with `?listener=<id>`: whether the oldest tunnel belongs to a different listener. */
+  /** The node's Unix time. */
+  readonly time_ms?: number | undefined
+  /** Only with `?claimed` or `?listener`: whether another listener has taken over the endpoint. */
   readonly replaced?: boolean | undefined
   /** The certificate for `url`. `none` if there is no URL, or the node does not terminate TLS. */
   readonly certificate: (typeof CERTIFICATE_STATES)[number]
@@ -95,6 +97,7 @@ const statusShape = shapeValidator({
   access: 'text',
   access_description: 'text',
   listeners: 'integer',
+  time_ms: 'integer?',
   replaced: 'boolean?',
   certificate: 'text',
   certificate_reason: 'text?',

@@ -7,7 +7,7 @@ const QUERY_INTERVAL_MS = 1_000
 /** A node counts a new tunnel slightly before the listener does, so a surplus is checked twice. */
 const CONFIRMATION_DELAY_MS = 300
 /** How long the cluster may keep counting a tunnel that this listener has lost. */
-const LOST_TUNNEL_MS = 30_000
+export const LOST_TUNNEL_MS = 30_000
 
 /** Detects that an endpoint has more tunnels in the cluster than this listener opened. */
 export class DuplicateDetector {

@@ -75,6 +75,8 @@ export class Share {
   private readonly screen: AgentScreen | JsonScreen
   /** Prints the traffic that arrived before the URL was printed. Undefined afterwards. */
   private earlyLines: (() => void)[] | undefined = []
+  /** The node's time when the name was last seen to be free. */
+  private claimedAtMs: number | undefined = undefined
   private replacementGuard: ReplacementGuard | undefined = undefined
 
   constructor(options: ShareOptions, { login, terminal, logger }: ShareEnvironment) {
@@ -99,6 +101,7 @@ export class Share {
       token: login?.token,
       isSoleUpstream: true,
       inspectorUsers: options.inspectorUsers,
+      getClaimedAtMs: () => this.claimedAtMs,
       checkDial: async (listenerId) => this.replacementGuard?.checkDial(listenerId),
       onRequest: (request) => this.showAfterHeader(() => this.screen.showRequest(request)),
       onTcpConnection: () => this.showAfterHeader(() => this.screen.showConnection()),
@@ -179,6 +182,7 @@ export class Share {
       const status =
         (await fetchEndpointStatus(this.agent.nodeTarget, endpointId)) ?? refuse(OLD_NODE_ERROR)
       this.checkAccess(endpointId, status.access, status.access_description)
+      this.claimedAtMs = status.time_ms
       if (status.listeners === 0) return
       await wait(RELEASE_POLL_MS)
     } while (performance.now() < deadlineMs)
@@ -238,12 +242,15 @@ export class Share {
     const tunnels = agent.activeListeners[0]?.listener.tunnels
     assert(tunnels !== undefined, 'a share has one listener')
     const duplicates = new DuplicateDetector(tunnels)
-    const guard = new ReplacementGuard(agent.nodeTarget, endpointId, tunnels)
+    const guard = new ReplacementGuard(
+      agent.nodeTarget,
+      { endpointId, claimedAtMs: this.claimedAtMs },
+      tunnels,
+    )
     this.replacementGuard = guard
     const details = { inspectorUrl: agent.inspectorUrl, password: this.options.generatedPassword }
     let connectedAtMs: number | undefined
     for await (const [state] of watchListeners(agent)) {
-      guard.poll()
       if (guard.isReplaced)
         refuse(
           `another run took over ${endpointId} while this one was offline.\n${NAME_TAKEN_HINT}`,
@@ -255,6 +262,7 @@ export class Share {
       if (state === undefined || agent.isShuttingDown) break
       if (hasDuplicate && performance.now() - (connectedAtMs ?? 0) < COLLISION_WINDOW_MS)
         return 'collided'
+      guard.poll(hasDuplicate)
       if (state.access === 'public' || state.access === 'mixed')
         this.checkAccess(state.endpointId, state.access, state.accessDescription)
       const problems = { ...state.problems, ...(hasDuplicate && { duplicate: DUPLICATE_PROBLEM }) }

@@ -43,10 +43,15 @@ export async function fetchAccountInfo(target: QueryTarget): Promise<AccountInfo
 export async function fetchEndpointStatus(
   target: QueryTarget,
   endpointId: string,
-  listenerId?: string,
+  parameters?: Readonly<Record<string, string>>,
 ): Promise<EndpointStatus | undefined> {
   const path = `/piko/v1/upstream/${encodeURIComponent(endpointId)}/status`
-  return query(target, path, parseEndpointStatus, listenerId && `listener=${listenerId}`)
+  return query(
+    target,
+    path,
+    parseEndpointStatus,
+    parameters && String(new URLSearchParams(parameters)),
+  )
 }
 
 /** An older node with `share_proxy_port` treats a query as a request for an endpoint. */

@@ -35,6 +35,8 @@ export interface AnnouncementOptions {
   readonly balancing?: ListenerBalancingOptions | undefined
   /** The listener's response timeout. */
   readonly timeoutMs?: number | undefined
+  /** When a share found its name free, as Unix time on a node. The latest claim wins. */
+  readonly claimedAtMs?: number | undefined
   /**
    * How long tunnels keep their streams open while a node is unresponsive. 0 disables this on both
    * the listener and the nodes.
@@ -66,6 +68,7 @@ export function buildAnnouncementHeaders(
     labels,
     affinity,
     timeoutMs: options.timeoutMs,
+    claimedAtMs: options.claimedAtMs,
     ...balancing,
   })
 }

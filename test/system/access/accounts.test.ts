@@ -117,6 +117,7 @@ test('private names need a token, API rules override the public rule, and the st
     access_description: 'anyone with the URL',
     listeners: 0,
     certificate: 'none',
+    time_ms: expect.any(Number),
   })
   await expect(query('public-bob--web')).rejects.toThrow('endpoint not permitted')
   expect(await query('private-ann--22')).toMatchObject({ access: 'mixed' })

@@ -91,6 +91,26 @@ test('a run reconnects past its own dead tunnel, but yields to its replacement',
   expect(await get(nodes[0], url)).toBe(200)
 })
 
+test('the later run keeps the name, even if the earlier run reconnects first', async () => {
+  const [node, service] = await Promise.all([startServer(), startService()])
+  const startAndDisconnect = async () => {
+    const link = await StallingLink.to(node.addresses.upstream)
+    const run = start(`http ${service.port} --url http://127.0.0.1:${link.address.port}`)
+    const [, url] = await run.line(/^Forwarding {2}(\S+)/)
+    link.takeDown()
+    await run.line(/is down/)
+    return { link, run, url }
+  }
+  const earlier = await startAndDisconnect()
+  const later = await startAndDisconnect()
+  earlier.link.bringUp()
+  await earlier.run.line(/ {2}connected to Piko/)
+  later.link.bringUp()
+  const exits = [earlier, later].map(async ({ run }, i) => [i, (await run.ended).code])
+  expect(await Promise.race(exits)).toEqual([0, 1])
+  expect(await get(node, later.url)).toBe(200)
+})
+
 test('a run that wakes with its tunnel still open yields to its replacement', async () => {
   const node = await startServer()
   // A node keeps an unresponsive tunnel only while it has streams, so the response never ends.

@@ -65,7 +65,7 @@ export class NodeQueries implements QueryRoutes {
     const { grant } = identity
     if (grant !== undefined && !allowsEndpoint(grant, 'listen', endpointId))
       return DENIALS[upstreamGate.refuse(denyEndpoint(grant, 'listen', endpointId)).refused]
-    return this.respondWithStatus(endpointId, identity, new URLSearchParams(search).get('listener'))
+    return this.respondWithStatus(endpointId, identity, new URLSearchParams(search))
   }
 
   private async getLoginInfo(): Promise<LoginInfo> {
@@ -117,7 +117,7 @@ export class NodeQueries implements QueryRoutes {
   private async respondWithStatus(
     endpointId: string,
     identity: Identity,
-    listenerId: string | null,
+    query: URLSearchParams,
   ): Promise<LocalReply> {
     const { tenants, policies, upstream, table, tls } = this.node
     const { tenantId } = identity
@@ -131,7 +131,8 @@ export class NodeQueries implements QueryRoutes {
         ? describeAnonymousAccess(this.node, routeKey)
         : { access: 'blocked', access_description: `nobody: ${rejection.error}` }),
       listeners: table.countUpstreams(routeKey),
-      replaced: listenerId ? await isListenerReplaced(this.node, routeKey, listenerId) : undefined,
+      time_ms: Date.now(),
+      replaced: await isListenerReplaced(this.node, routeKey, query),
       ...(url?.protocol === 'https:'
         ? tls.getCertificateState(url.hostname, routeKey)
         : { certificate: 'none' }),

@@ -8,6 +8,7 @@ interface TunnelAge {
   readonly listenerId: string
   /** A duration, so that clock skew between nodes does not matter. */
   readonly ageMs: number
+  readonly claimedAtMs?: number | undefined
 }
 
 /** RPC that lists a node's tunnels for a route key. Older nodes reject it, and are left out. */
@@ -22,18 +23,31 @@ export function createTunnelAgesHandler({ registry }: NodeServices): CallHandler
     registry
       .getUpstreams(asRouteKey(routeKey))
       .filter((upstream) => upstream instanceof Tunnel)
-      .map(({ listenerId, openedAtMs }) => ({ listenerId, ageMs: performance.now() - openedAtMs })),
+      .map(({ listenerId, openedAtMs, announcement }) => ({
+        listenerId,
+        claimedAtMs: announcement.claimedAtMs,
+        ageMs: performance.now() - openedAtMs,
+      })),
   )
 }
 
-/** Whether the endpoint's oldest tunnel in the cluster belongs to a different listener. */
+/**
+ * Whether a tunnel in the cluster has a later claim than `claimed`, or the oldest tunnel has no
+ * claim and does not belong to `listener`. Undefined if the query has neither parameter.
+ */
 export async function isListenerReplaced(
   { table, calls }: NodeServices,
   routeKey: RouteKey,
-  listenerId: string,
-): Promise<boolean> {
+  query: URLSearchParams,
+): Promise<boolean | undefined> {
+  const listenerId = query.get('listener')
+  const claimed = query.get('claimed')
+  if (listenerId === null && claimed === null) return undefined
   if (table.countUpstreams(routeKey) === 0) return false
   const { results } = await gather(calls, reachableIds(table), TUNNEL_AGES_CALL, routeKey)
-  const [oldest] = results.flat().toSorted((a, b) => b.ageMs - a.ageMs)
-  return oldest !== undefined && oldest.listenerId !== listenerId
+  const tunnels = results.flat()
+  if (tunnels.some(({ claimedAtMs = 0 }) => claimedAtMs > Number(claimed))) return true
+  const [oldest] = tunnels.toSorted((a, b) => b.ageMs - a.ageMs)
+  if (listenerId === null || oldest === undefined) return false
+  return oldest.claimedAtMs === undefined && oldest.listenerId !== listenerId
 }
