@@ -1,6 +1,11 @@
 import { useSignal } from '@preact/signals'
 import type { JSX } from 'preact'
-import type { AgentDocument, ListenerDocument } from '../../src/agent/agent-document.ts'
+import { useRef } from 'preact/hooks'
+import type {
+  AgentDocument,
+  ListenerDocument,
+  PastRequestDocument,
+} from '../../src/agent/agent-document.ts'
 import { useDocument } from '../app.ts'
 import { DataTable, type Column } from '../parts/data-table.tsx'
 import { formatLatency } from '../parts/quantities.ts'
@@ -89,8 +94,21 @@ interface RequestsProps {
   readonly onChange: () => void
 }
 
-function Requests({ requests, onChange }: RequestsProps): JSX.Element {
+/** Appends the open request once the agent has evicted it, so that an edit is not lost. */
+function useWithOpenRequest(
+  requests: AgentDocument['requests'],
+  openId: number | undefined,
+): AgentDocument['requests'] {
+  const open = useRef<PastRequestDocument | undefined>(undefined)
+  open.current = [...requests, open.current].find((request) => request?.id === openId)
+  return open.current === undefined || requests.includes(open.current)
+    ? requests
+    : [...requests, open.current]
+}
+
+function Requests({ requests: listed, onChange }: RequestsProps): JSX.Element {
   const expandedId = useSignal<number | undefined>(undefined)
+  const requests = useWithOpenRequest(listed, expandedId.value)
   const filter = useSignal('')
   if (requests.length === 0) {
     return (

@@ -20,9 +20,13 @@ export function PastRequestRow({ request, isExpanded, onToggle, onReplay }: RowP
   const { id, target, reason, repeats, obstacle: replayError } = request
   const { api } = useApp()
   const replay = async (edit: RequestEdit = {}): Promise<string> => {
-    const result = await api.call<PastRequestDocument>('POST', `/requests/${id}/repeat`, edit)
+    const result = await api.call<PastRequestDocument>(
+      'POST',
+      `/requests/${id}/repeat?wait=false`,
+      edit,
+    )
     onReplay(result.id)
-    return `The service responded with ${result.status}.`
+    return 'Sent.'
   }
   const notes = (
     <>

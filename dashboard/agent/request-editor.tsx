@@ -2,6 +2,7 @@ import type { JSX } from 'preact'
 import type { PastRequestDocument, RequestContentDocument } from '../../src/agent/agent-document.ts'
 import type { RequestEdit } from '../../src/agent/inspector/request-edit.ts'
 import { Dialog, DialogForm, Field } from '../parts/dialog.tsx'
+import { CR_SYMBOL, toEditableBody } from './editable-body.ts'
 
 interface RequestEditorProps {
   readonly request: PastRequestDocument
@@ -14,14 +15,16 @@ interface RequestEditorProps {
 export function RequestEditor(props: RequestEditorProps): JSX.Element {
   const { request, content, onSend, onClose } = props
   const { request_body: body = { text: '', truncated: false } } = content
-  const text = body.truncated ? undefined : body.text
+  const editable = body.truncated || body.text === undefined ? undefined : toEditableBody(body.text)
+  const crHint = editable?.showsCr === true ? ` ${CR_SYMBOL} is a carriage return.` : ''
   const send = async (form: FormData): Promise<void> => {
     const read = (name: string): string => form.get(name) as string
+    const edited = editable?.restore(read('body'))
     await onSend({
       method: read('method').trim(),
       target: read('target').trim(),
       headers: read('headers'),
-      ...(text !== undefined && toBodyEdit(text, read('body'))),
+      ...(edited !== undefined && edited !== body.text && { body: edited }),
     })
     onClose()
   }
@@ -44,11 +47,14 @@ export function RequestEditor(props: RequestEditorProps): JSX.Element {
                 spellcheck={false}
               />
             </Field>
-            {text === undefined ? (
+            {editable === undefined ? (
               <p class="label">The body cannot be edited as text, and is sent unchanged.</p>
             ) : (
-              <Field title="Body" hint="Changing the body invalidates a webhook’s signature.">
-                <textarea name="body" rows={8} defaultValue={text} spellcheck={false} />
+              <Field
+                title="Body"
+                hint={`Changing the body invalidates a webhook’s signature.${crHint}`}
+              >
+                <textarea name="body" rows={8} defaultValue={editable.text} spellcheck={false} />
               </Field>
             )}
           </div>
@@ -56,11 +62,4 @@ export function RequestEditor(props: RequestEditorProps): JSX.Element {
       )}
     </Dialog>
   )
-}
-
-/** A textarea normalizes line breaks, which would corrupt a signed or multipart body. */
-function toBodyEdit(original: string, input: string): RequestEdit {
-  const lineBreak = /\r\n?|\n/g
-  if (input.replaceAll(lineBreak, '\n') === original.replaceAll(lineBreak, '\n')) return {}
-  return { body: input.replaceAll(lineBreak, original.includes('\r\n') ? '\r\n' : '\n') }
 }

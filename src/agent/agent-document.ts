@@ -29,6 +29,8 @@ export interface PastRequestDocument {
   readonly pending?: boolean
   /** Whether the request loaded part of a web page. Such requests are evicted first. */
   readonly asset?: boolean
+  /** Whether the agent refused the request, for example for a missing password. */
+  readonly rejected?: boolean
   readonly duration_ms: number
   readonly response_bytes: number
   readonly reason?: string
@@ -57,6 +59,13 @@ export interface AgentDocument {
   readonly requests: readonly PastRequestDocument[]
 }
 
+export interface ReplayCall {
+  readonly requestId: number
+  readonly edit: RequestEdit
+  /** If false, the result is the pending replay instead of the finished one. */
+  readonly shouldWait: boolean
+}
+
 /** The result of replaying a recorded request. */
 export type ReplayResult =
   | { readonly request: PastRequestDocument }
@@ -66,7 +75,7 @@ export type ReplayResult =
 export interface AgentWorkers {
   getDocuments(): Promise<readonly AgentDocument[]>
   getContent(requestId: number): Promise<RequestContentDocument | undefined>
-  repeat(requestId: number, edit: RequestEdit): Promise<ReplayResult>
+  repeat(call: ReplayCall): Promise<ReplayResult>
 }
 
 /** Merges the status documents of an agent's processes. The primary's document must come first. */

@@ -8,10 +8,9 @@ import { serializeSettings } from '../workers/serialize-settings.ts'
 import { READ_TIMEOUT_MS } from '../workers/worker-channel.ts'
 import { WorkerProcess, type WorkerExit, type WorkerProgram } from '../workers/worker-process.ts'
 import { WorkerSupervisor } from '../workers/worker-supervisor.ts'
-import type { AgentDocument, AgentWorkers, ReplayResult } from './agent-document.ts'
+import type { AgentDocument, AgentWorkers, ReplayCall, ReplayResult } from './agent-document.ts'
 import type { AgentWorkerMethods } from './agent-worker.ts'
 import { Agent } from './agent.ts'
-import type { RequestEdit } from './inspector/request-edit.ts'
 import { getProcessIndex } from './inspector/request-history.ts'
 import { type AllowLimits, getAllowlists } from './network/allow-limits.ts'
 import type { Terminal } from './screen/agent-screen.ts'
@@ -65,7 +64,7 @@ export class AgentGroup implements Reloadable<AgentConfig> {
         const channel = this.workers.get(getProcessIndex(requestId))?.channel
         return channel?.request('content', requestId).catch(() => undefined)
       },
-      repeat: async (requestId, edit) => this.replay(requestId, edit),
+      repeat: async (call) => this.replay(call),
     }
     this.primary = new Agent(config, options.logger, { workers })
     this.mergedMetrics = new MergedMetrics(async () => this.collectWorkerMetrics())
@@ -190,10 +189,10 @@ export class AgentGroup implements Reloadable<AgentConfig> {
     return [...documentsByWorker.values()].filter((document) => document !== undefined)
   }
 
-  private async replay(requestId: number, edit: RequestEdit): Promise<ReplayResult> {
-    const worker = this.workers.get(getProcessIndex(requestId))
+  private async replay(call: ReplayCall): Promise<ReplayResult> {
+    const worker = this.workers.get(getProcessIndex(call.requestId))
     const notFound = { status: 404, error: 'the agent has forgotten this request' } as const
-    return worker?.channel.request('repeat', { requestId, edit }).catch(() => notFound) ?? notFound
+    return worker?.channel.request('repeat', call).catch(() => notFound) ?? notFound
   }
 
   /** Calls every worker and returns the results by worker index, skipping workers that fail. */

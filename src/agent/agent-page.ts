@@ -1,3 +1,4 @@
+import type { RawHeaders } from '../http/headers.ts'
 import { HeaderLogFilter } from '../log/header-log-filter.ts'
 import type { LocalRequest, Reply } from '../net/edge/local-request.ts'
 import { jsonReply, localReply, requestError } from '../net/http/local-reply.ts'
@@ -16,6 +17,7 @@ import {
   type ListenerDocument,
   type AgentWorkers,
   type PastRequestDocument,
+  type ReplayCall,
   type ReplayResult,
   type RequestContentDocument,
 } from './agent-document.ts'
@@ -23,12 +25,12 @@ import { formatAccessHint, formatServiceAddress } from './screen/access-hint.ts'
 import { toBodyDocument } from './inspector/body-document.ts'
 import { toCurlDocument } from './inspector/curl-command.ts'
 import { OwnerCheck } from './inspector/owner-check.ts'
-import { getRecordingGap, replayRequest } from './inspector/replay.ts'
+import { getRecordingGap, startReplay } from './inspector/replay.ts'
 import {
   applyRequestEdit,
+  decodeHeaderValue,
   formatEditableHeaders,
   parseRequestEdit,
-  type RequestEdit,
 } from './inspector/request-edit.ts'
 import {
   getProcessIndex,
@@ -66,6 +68,8 @@ const EDIT_DENIED_ERROR = requestError(
 /** Fits the largest body in JSON escapes, with its headers. */
 const EDIT_BYTES_MAX = 512 * 1024
 
+const RUNNING_REPLAYS_MAX = 100
+
 const FORGOTTEN_MESSAGE = 'the agent has forgotten this request'
 
 /** Headers that reveal a proxy, besides those that `isLocalRequest` rejects. */
@@ -96,6 +100,7 @@ export class AgentPage {
   private readonly pages: StaticPages
   private readonly ownerCheck = new OwnerCheck()
   private readonly headerSelection = new HeaderLogFilter({ allowList: ['*'], blockList: [] })
+  private runningReplays = 0
 
   constructor(options: AgentPageOptions) {
     this.options = options
@@ -134,7 +139,8 @@ export class AgentPage {
       const edit = parseRequestEdit(body.toString())
       if (typeof edit === 'string') return requestError(400, edit)
       if (Object.keys(edit).length > 0 && !(await this.mayEdit(request))) return EDIT_DENIED_ERROR
-      const outcome = await recorder.repeat(id, edit)
+      const shouldWait = new URLSearchParams(request.url.split('?')[1]).get('wait') !== 'false'
+      const outcome = await recorder.repeat({ requestId: id, edit, shouldWait })
       return 'error' in outcome
         ? requestError(outcome.status, outcome.error)
         : jsonReply(outcome.request)
@@ -171,6 +177,7 @@ export class AgentPage {
   async getContent(id: number): Promise<RequestContentDocument | undefined> {
     const request = this.options.history.get(id)
     if (request === undefined) return undefined
+    this.options.history.pin(request)
     const { head, body, responseHeaders, responseBody, isPending } = request
     return {
       request_body: await toBodyDocument(body, head.headers, isPending),
@@ -181,9 +188,9 @@ export class AgentPage {
   }
 
   /** Replays a recorded request against the service. */
-  async repeat(id: number, edit: RequestEdit): Promise<ReplayResult> {
+  async repeat({ requestId, edit, shouldWait }: ReplayCall): Promise<ReplayResult> {
     const { history } = this.options
-    const recordedRequest = history.get(id)
+    const recordedRequest = history.get(requestId)
     if (recordedRequest === undefined) return { status: 404, error: FORGOTTEN_MESSAGE }
     const replayError = getRecordingGap(recordedRequest)
     if (replayError !== undefined) {
@@ -191,7 +198,12 @@ export class AgentPage {
     }
     const request = applyRequestEdit(recordedRequest, edit)
     if (typeof request === 'string') return { status: 400, error: request }
-    return { request: this.toRequestDocument(history.add(await replayRequest(request))) }
+    if (this.runningReplays >= RUNNING_REPLAYS_MAX)
+      return { status: 409, error: `${RUNNING_REPLAYS_MAX} replays are still running` }
+    const { pending, finished } = startReplay(request, history)
+    this.runningReplays += 1
+    void finished.finally(() => (this.runningReplays -= 1))
+    return { request: this.toRequestDocument(shouldWait ? await finished : pending) }
   }
 
   /** Returns this process's listeners and recent requests. */
@@ -218,15 +230,20 @@ export class AgentPage {
       status: request.status,
       ...(request.isPending && { pending: true }),
       ...(request.asset === true && { asset: true }),
+      ...(request.rejected === true && { rejected: true }),
       ...(request.isEdited === true && { edited: true }),
       duration_ms: Math.round(request.durationMs * 10) / 10,
       response_bytes: request.responseBody.byteCount,
       ...(reason !== undefined && { reason }),
       ...(repeats !== undefined && { repeats }),
       ...(replayError !== undefined && { obstacle: replayError }),
-      request_headers: this.headerSelection.read(request.head.headers),
-      response_headers: this.headerSelection.read(request.responseHeaders),
+      request_headers: this.showHeaders(request.head.headers),
+      response_headers: this.showHeaders(request.responseHeaders),
     }
+  }
+
+  private showHeaders(headers: Readonly<RawHeaders>): PastRequestDocument['request_headers'] {
+    return this.headerSelection.read(headers.map((text) => decodeHeaderValue(text)))
   }
 }
 

@@ -4,9 +4,13 @@ import { assert } from '../std/assert.ts'
 import { describeError } from '../std/errors.ts'
 import { deserializeSettings } from '../workers/serialize-settings.ts'
 import { WorkerChannel, type ChannelPort } from '../workers/worker-channel.ts'
-import type { AgentDocument, ReplayResult, RequestContentDocument } from './agent-document.ts'
+import type {
+  AgentDocument,
+  ReplayCall,
+  ReplayResult,
+  RequestContentDocument,
+} from './agent-document.ts'
 import { Agent, type AgentStopOptions } from './agent.ts'
-import type { RequestEdit } from './inspector/request-edit.ts'
 import type { AllowLimits } from './network/allow-limits.ts'
 import type { AgentConfig } from './settings.ts'
 
@@ -24,7 +28,7 @@ export interface AgentWorkerMethods {
   /** Returns this process's part of the status page, or undefined if the page is disabled. */
   document(body: null): Promise<AgentDocument | undefined>
   content(requestId: number): Promise<RequestContentDocument | undefined>
-  repeat(call: { readonly requestId: number; readonly edit: RequestEdit }): Promise<ReplayResult>
+  repeat(call: ReplayCall): Promise<ReplayResult>
   /** Finishes in-flight requests, then exits the process. */
   shutdown(options: AgentStopOptions): void
   abort(body: null): void
@@ -55,9 +59,9 @@ export class AgentWorker {
       metrics: async () => this.agent.metrics.values(),
       document: async () => this.agent.page?.document(),
       content: async (requestId) => this.agent.page?.getContent(requestId),
-      repeat: async ({ requestId, edit }) => {
+      repeat: async (call) => {
         const { page } = this.agent
-        return page?.repeat(requestId, edit) ?? { status: 404, error: 'the agent has no page' }
+        return page?.repeat(call) ?? { status: 404, error: 'the agent has no page' }
       },
       shutdown: (options) =>
         void this.runningWorker?.agent.shutdown(options).then(this.resolveEnded),

@@ -228,6 +228,8 @@ export class HttpListener implements TunnelGroupHandler {
       onClosed: (closedExchange) => {
         this.onExchangeClosed(closedExchange, performance.now() - startedMs)
         recording?.finish(closedExchange)
+        if (recording === undefined) this.reportRequest(closedExchange, startedMs)
+        else recording.capture.enqueue(() => this.reportRequest(closedExchange, startedMs))
       },
     })
     this.exchanges.add(exchange)
@@ -270,15 +272,22 @@ export class HttpListener implements TunnelGroupHandler {
   }
 
   private recordMetricsAndLog(exchange: ServiceExchange, durationMs: number): void {
-    const { request, response } = exchange
-    const { counters, accessLog, onRequest } = this.options
+    const { response } = exchange
+    const { counters, accessLog } = this.options
     if (response.status !== 0 && exchange.reason === undefined) this.onServiceResponse(exchange)
     const summary = summarizeExchange(exchange, durationMs)
-    const { method, status, reason } = summary
     counters.recordFinished(summary)
-    if (request !== undefined)
-      onRequest?.({ method, target: request.target, status, durationMs, reason })
     logExchange(accessLog, exchange, summary)
+  }
+
+  /** Called once the response has been sent, which the inspector may have delayed. */
+  private reportRequest(exchange: ServiceExchange, startedMs: number): void {
+    const { onRequest } = this.options
+    if (onRequest === undefined || exchange.request === undefined || exchange.isCloseNotification)
+      return
+    const durationMs = performance.now() - startedMs
+    const { method, status, reason } = summarizeExchange(exchange, durationMs)
+    onRequest({ method, target: exchange.request.target, status, durationMs, reason })
   }
 
   /** Handles a response that came from the service, rather than one the agent generated. */
@@ -299,11 +308,17 @@ export class HttpListener implements TunnelGroupHandler {
 
   private startRecording(stream: Stream): RequestRecording | undefined {
     if (this.options.recording === undefined) return undefined
-    const { service, serviceTls, http2, tunnel, recording } = this.options
+    const { service, serviceTls, http2, tunnel, recording, timeoutMs } = this.options
     return new RequestRecording(stream, {
       ...recording,
       endpointId: tunnel.endpointId,
-      destination: { service, serviceTls, isH2c: usesH2c(service, http2), rewrite: this.rewrite },
+      destination: {
+        service,
+        serviceTls,
+        timeoutMs,
+        isH2c: usesH2c(service, http2),
+        rewrite: this.rewrite,
+      },
     })
   }
 }

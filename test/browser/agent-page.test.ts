@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { openRequest, responseTo } from '../support/http/http-client.ts'
+import { openRequest, responseTo, send } from '../support/http/http-client.ts'
 import { whyNoChromium } from '../support/pages/browser.ts'
 import { openDashboard } from '../support/pages/dashboard-page.ts'
 import { post, startInspected } from '../support/piko/inspected-agent.ts'
@@ -24,7 +24,7 @@ test("the agent's web page shows bodies as text, copies a request and replays it
   expect(await page.evaluate('navigator.clipboard.readText()')).toContain(`--data-raw '${body}'`)
   await page.getByRole('button', { name: 'Send again' }).click()
   await page.getByText('Sent again from this page').waitFor()
-  expect(agent.bodies).toEqual([body, body])
+  await expect.poll(() => agent.bodies).toEqual([body, body])
   await post(agent, 'x'.repeat(70_000))
   await expect.poll(async () => page.getByText('POST /orders').count()).toBe(3)
   await page.getByText('POST /orders').first().click()
@@ -58,8 +58,23 @@ test("the agent's web page shows a pending form, filters requests and replays an
   await page.getByLabel('Path').fill('/v2/sms')
   await page.getByRole('button', { name: 'Send', exact: true }).click()
   await page.getByText('Edited and sent from this page').waitFor()
-  expect([agent.service.requests.at(-1).url, agent.bodies.at(-1)]).toEqual([
-    '/v2/sms',
-    'Body=é\r\n',
-  ])
+  await expect
+    .poll(() => [agent.service.requests.at(-1).url, agent.bodies.at(-1)])
+    .toEqual(['/v2/sms', 'Body=é\r\n'])
+})
+
+test('an edit outlives the eviction of its request, and keeps mixed line breaks', async () => {
+  const agent = await startInspected()
+  const body = '--b\r\n\r\nOLD\r\n--b\r\n\r\nl1\nl2\r\r\n--b--\r\n'
+  await post(agent, body)
+  const { page } = await openDashboard(agent.url)
+  await page.getByRole('button', { name: 'POST /orders' }).click()
+  await page.getByRole('button', { name: 'Edit and replay' }).click()
+  const editor = page.locator('[name=body]')
+  await editor.fill((await editor.inputValue()).replace('OLD', 'NEW'))
+  for (let i = 0; i < 100; i++) await send(agent.node.addresses.proxy, { path: `/poll/${i}` })
+  await page.getByText('/poll/99').waitFor()
+  expect(await page.locator('dialog:modal').count()).toBe(1)
+  await page.getByRole('button', { name: 'Send', exact: true }).click()
+  await expect.poll(() => agent.bodies.at(-1)).toBe(body.replace('OLD', 'NEW'))
 })

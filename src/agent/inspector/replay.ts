@@ -8,14 +8,20 @@ import { encodeChunk, encodeLastChunk } from '../../net/http/chunked-body.ts'
 import { decodeLatin1, encodeLatin1 } from '../../net/http/latin1.ts'
 import { SocketDialer } from '../../net/socket/socket-dialer.ts'
 import { TlsDialer } from '../../net/tls/tls-dialer.ts'
+import { formatDuration } from '../../std/duration.ts'
 import { describeError } from '../../std/errors.ts'
 import { HEAD_BYTES_MAX } from '../service/service-exchange.ts'
 import { BODY_BYTES_MAX, BodyCopy } from './body-copy.ts'
 import { replayOverHttp2, type ReplayResponse } from './http2-replay.ts'
-import type { Destination, RecordedRequest } from './request-history.ts'
+import type { Destination, RecordedRequest, RequestHistory } from './request-history.ts'
 
-const TIMEOUT_MS = 30_000
-const TIMEOUT_REASON = 'no complete response within 30s'
+/** Ends a streaming response, since a replay has no client that would close it. */
+const DURATION_MAX_MS = 600_000
+
+export interface Replay {
+  readonly pending: RecordedRequest
+  readonly finished: Promise<RecordedRequest>
+}
 
 /** Returns why the recording does not hold the whole request, or undefined if it does. */
 export function getRecordingGap(request: RecordedRequest): string | undefined {
@@ -46,39 +52,56 @@ export function toServiceHead({ head, destination }: RecordedRequest): RecordedR
  * Sends a recorded request to the service again and records the response, or a 502 if there is
  * none. It bypasses node:http, which adds and regroups headers.
  */
-export async function replayRequest(
-  request: RecordedRequest,
-): Promise<Omit<RecordedRequest, 'id'>> {
+export function startReplay(request: RecordedRequest, history: RequestHistory): Replay {
   const timeMs = Date.now()
   const startedMs = performance.now()
-  const signal = AbortSignal.timeout(TIMEOUT_MS)
-  const response: ReplayResponse = {
-    status: 502,
-    responseHeaders: [],
-    responseBody: new BodyCopy(),
-  }
-  let reason: string | undefined
+  const response: ReplayResponse = { status: 0, responseHeaders: [], responseBody: new BodyCopy() }
+  const snapshot = (): Omit<RecordedRequest, 'id'> => ({
+    ...request,
+    ...response,
+    timeMs,
+    durationMs: performance.now() - startedMs,
+    reason: undefined,
+    isPending: true,
+    rejected: false,
+    repeats: request.id,
+  })
+  const id = history.addPending(snapshot)
+  const finished = send(request, response).then((reason) =>
+    history.add({ ...snapshot(), status: response.status || 502, isPending: false, reason }, id),
+  )
+  return { pending: { ...snapshot(), id }, finished }
+}
+
+/** Fills in `response`. Returns the reason if it is missing or incomplete. */
+async function send(
+  request: RecordedRequest,
+  response: ReplayResponse,
+): Promise<string | undefined> {
+  const { destination, body } = request
+  const timeoutMs = destination.timeoutMs || DURATION_MAX_MS
+  const limitMs = Math.max(timeoutMs, DURATION_MAX_MS)
+  const controller = new AbortController()
+  const { signal } = controller
+  const timers = [
+    setTimeout(() => {
+      if (response.status === 0) controller.abort(`no response within ${formatDuration(timeoutMs)}`)
+    }, timeoutMs).unref(),
+    setTimeout(() => controller.abort(`closed after ${formatDuration(limitMs)}`), limitMs).unref(),
+  ]
   try {
-    const { destination, body } = request
     const head = toServiceHead(request)
-    const socket = await dial(destination, signal)
+    const socket = (await dial(destination, signal)).unref()
     if (destination.isH2c) await replayOverHttp2(socket, { head, body }, response)
     else {
       socket.write(serializeRequest(request, head))
       await readResponse(socket, head.method, response)
     }
+    return undefined
   } catch (error) {
-    reason = signal.aborted ? TIMEOUT_REASON : describeError(error)
-  }
-  const durationMs = performance.now() - startedMs
-  return {
-    ...request,
-    ...response,
-    timeMs,
-    durationMs,
-    reason,
-    isPending: false,
-    repeats: request.id,
+    return signal.aborted ? String(signal.reason) : describeError(error)
+  } finally {
+    for (const timer of timers) clearTimeout(timer)
   }
 }
 
@@ -103,7 +126,7 @@ async function dial({ service, serviceTls }: Destination, signal: AbortSignal): 
   return new Promise((resolve, reject) => {
     const onAbort = (): void => {
       cancel()
-      reject(new Error(TIMEOUT_REASON))
+      reject(new Error(String(signal.reason)))
     }
     signal.addEventListener('abort', onAbort)
     const cancel = dialer.dial(service, {}, (outcome) => {

@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer'
 import { headerValue, type RawHeaders, withoutHeader } from '../../http/headers.ts'
 import { parseRequestHead } from '../../http1/head/head-parser.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
@@ -27,6 +28,12 @@ export function parseRequestEdit(json: string): RequestEdit | string {
       ([name, value]) => PARTS.some((part) => part === name) && typeof value === 'string',
     )
   return isValid ? (edit as RequestEdit) : `an edit may have only the strings ${PARTS.join(', ')}`
+}
+
+/** Decodes a header value for display: as UTF-8 if it is valid, or else as Latin-1. */
+export function decodeHeaderValue(value: string): string {
+  const bytes = Buffer.from(value, 'latin1')
+  return isUtf8(bytes) ? bytes.toString() : value
 }
 
 /** Formats headers for the editor, with a placeholder for each credential. */
@@ -92,7 +99,7 @@ function toHeaderLines(headers: Readonly<RawHeaders>): { shown: string; sent: st
     if (i % 2 === 1) return []
     const value = headers[i + 1] as string
     const isSecret = hasSecretValue(name.toLowerCase(), value)
-    const shownValue = isSecret ? REDACTED_VALUE : Buffer.from(value, 'latin1').toString()
+    const shownValue = isSecret ? REDACTED_VALUE : decodeHeaderValue(value)
     return { shown: `${name}: ${shownValue}`.trim(), sent: `${name}: ${value}` }
   })
 }

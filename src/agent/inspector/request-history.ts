@@ -2,6 +2,7 @@ import type { RawHeaders } from '../../http/headers.ts'
 import type { RequestHead } from '../../http1/head/head-parser.ts'
 import type { HeadRewriter } from '../../net/http/head-rewrite.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
+import { BoundedMap } from '../../std/bounded-map.ts'
 import type { ServiceAddress } from '../service/service-address.ts'
 import type { BodyCopy } from './body-copy.ts'
 import { isAssetRequest, REQUESTS_MAX, RetainedRequests } from './retained-requests.ts'
@@ -13,6 +14,8 @@ export interface Destination {
   readonly serviceTls: () => ClientTls
   /** Whether the agent uses HTTP/2 without TLS for this service. */
   readonly isH2c: boolean
+  /** Timeout for the response headers. 0 disables it. */
+  readonly timeoutMs: number
   readonly rewrite?: HeadRewriter | undefined
 }
 
@@ -41,10 +44,13 @@ export interface RecordedRequest {
   readonly isEdited?: boolean
   /** Whether the request loaded part of a web page. Set once it has finished. */
   readonly asset?: boolean
+  /** Whether the agent refused the request, for example for a missing password. */
+  readonly rejected?: boolean
 }
 
 /** Size of each agent process's request ID range. The ranges are consecutive. */
 const IDS_PER_PROCESS = 1e12
+const PINNED_MAX = 10
 
 /** Returns the index of the process that recorded the request. */
 export function getProcessIndex(requestId: number): number {
@@ -56,6 +62,7 @@ export class RequestHistory {
   private readonly finished = new RetainedRequests<RecordedRequest>()
   /** Maps the ID of each listed pending request to a function that returns its current state. */
   private readonly pending = new Map<number, () => Omit<RecordedRequest, 'id'>>()
+  private readonly pinned = new BoundedMap<number, RecordedRequest>(PINNED_MAX)
   private lastId: number
 
   /** `processIndex` is 0 for the primary process. */
@@ -82,10 +89,17 @@ export class RequestHistory {
     const recordedRequest = { ...request, id, asset }
     this.pending.delete(id)
     this.finished.add(recordedRequest)
+    if (this.pinned.has(id)) this.pin(recordedRequest)
     return recordedRequest
   }
 
   get(id: number): RecordedRequest | undefined {
-    return this.allRequests.find((request) => request.id === id)
+    return this.allRequests.find((request) => request.id === id) ?? this.pinned.get(id)
+  }
+
+  /** Keeps a request available to `get` after its eviction, since the user may be editing it. */
+  pin(request: RecordedRequest): void {
+    this.pinned.delete(request.id)
+    this.pinned.set(request.id, request)
   }
 }

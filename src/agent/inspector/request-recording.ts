@@ -31,16 +31,20 @@ export class RequestRecording {
     })
   }
 
-  finish({ request, response, reason }: ServiceExchange): void {
+  finish({ request, response, reason, isRefused }: ServiceExchange): void {
     if (request === undefined) return
     const isCancelled = response.status === 0
     const finished = {
       ...this.snapshot(request, response),
       isPending: false,
+      rejected: isRefused,
       status: isCancelled ? CLIENT_CLOSED.status : response.status,
       reason: reason ?? (isCancelled ? CLIENT_CLOSED.reason : undefined),
     }
-    this.capture.enqueue(() => this.options.history.add(finished, this.id))
+    this.capture.enqueue(() => {
+      const durationMs = performance.now() - this.startedMs
+      this.options.history.add({ ...finished, durationMs }, this.id)
+    })
   }
 
   private snapshot(head: RequestHead, response: ServiceResponse): Omit<RecordedRequest, 'id'> {

@@ -5,6 +5,8 @@ import type { RequestHead } from '../../http1/head/head-parser.ts'
 export const REQUESTS_MAX = 100
 /** Replays have their own limit, so that they never evict a request that awaits its replay. */
 const REPLAYS_MAX = 20
+/** Each kind keeps its newest requests, so that they show up even in a full list. */
+const KEPT_PER_KIND = 5
 
 const ASSET_DESTINATION = /^(?:script|style|image|font|audio|video|manifest|\w*worker)$/
 const ASSET_TYPE = /^(?:image\/|font\/|audio\/|video\/|text\/css|\w+\/(?:javascript|wasm))/i
@@ -14,6 +16,7 @@ const ASSET_PATH =
 interface Retainable {
   readonly status: number
   readonly asset?: boolean
+  readonly rejected?: boolean
   readonly repeats?: number | undefined
 }
 
@@ -30,10 +33,13 @@ export function isAssetRequest(
   )
 }
 
-/** Finished requests within the limits. Evicts successful assets, failed assets, then the rest. */
+/**
+ * Finished requests within the limits. Evicts rejected requests, successful assets, failed assets,
+ * then the rest.
+ */
 export class RetainedRequests<Request extends Retainable> {
   /** In eviction order. Each queue has its oldest request first. */
-  private readonly queues: readonly [Request[], Request[], Request[]] = [[], [], []]
+  private readonly queues: readonly [Request[], Request[], Request[], Request[]] = [[], [], [], []]
   private readonly replays: Request[] = []
   private count = 0
 
@@ -43,12 +49,13 @@ export class RetainedRequests<Request extends Retainable> {
       if (replays.push(request) > REPLAYS_MAX) replays.shift()
       return
     }
-    if (this.count < REQUESTS_MAX) this.count += 1
-    else queues.find(({ length }) => length > 0)?.shift()
-    const [successfulAssets, failedAssets, others] = queues
-    if (request.asset !== true) others.push(request)
+    const [rejected, successfulAssets, failedAssets, others] = queues
+    if (request.rejected === true) rejected.push(request)
+    else if (request.asset !== true) others.push(request)
     else if (request.status < 400) successfulAssets.push(request)
     else failedAssets.push(request)
+    if (this.count < REQUESTS_MAX) this.count += 1
+    else queues.find(({ length }) => length > KEPT_PER_KIND)?.shift()
   }
 
   /** Returns the requests in no particular order. */

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { UNKNOWN_CA } from '../../net/tls/explain-failure.ts'
 import { AgentScreen } from './agent-screen.ts'
 import { getListenerState } from './listener-state.ts'
 
@@ -101,4 +102,11 @@ test('keeps the URL in view at each terminal size, and never repeats it in a pip
       expect(text.split('\n').slice(-rows).join('\n')).toContain(url)
     }
   }
+})
+
+test.each([
+  ['localhost:3000 closed the connection', '/  the service closed the connection'],
+  [`tls localhost:3000: ${UNKNOWN_CA}`, 'untrusted certificate; add --tls.root-cas'],
+])('words the reason "%s" for the terminal', (reason, note) => {
+  expect(render(100, (screen) => screen.showRequest({ ...REQUEST, reason }))).toContain(note)
 })

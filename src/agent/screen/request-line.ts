@@ -1,3 +1,4 @@
+import { UNKNOWN_CA } from '../../net/tls/explain-failure.ts'
 import { colorize, escapeControls } from '../../std/terminal-text.ts'
 import type { FinishedRequest } from '../http-listener.ts'
 
@@ -15,7 +16,8 @@ const METHOD_WIDTH = 'OPTIONS'.length
 /** How much of the method and target a long reason leaves visible. */
 const REQUEST_WIDTH_MIN = 22
 /** The service's address in a failure reason. The header already shows it. */
-const ADDRESS_PREFIX = /^(?:.*\b(?:dial|read) (?:tcp|unix) \S+: |tls \S+: |\S+:\d+ )/
+const ADDRESS_PREFIX = /^(?:.*\b(?:dial|read) (?:tcp|unix) \S+: |tls \S+: )/
+const ADDRESS_SUBJECT = /^\S+:\d+ /
 
 /** Formats a request as one line. The fixed-width columns come first, so that they align. */
 export function formatRequestLine(request: FinishedRequest, layout: LineLayout): string {
@@ -25,13 +27,19 @@ export function formatRequestLine(request: FinishedRequest, layout: LineLayout):
   const duration = isFull ? `  ${formatElapsed(durationMs).padStart(DURATION_WIDTH)}  ` : ' '
   const code = String(status).padStart(3)
   const width = layout.columns - time.length - code.length - duration.length
-  const note = reason === undefined ? '' : `  Piko: ${toLine(reason.replace(ADDRESS_PREFIX, ''))}`
+  const note = reason === undefined ? '' : `  ${toLine(formatReason(reason))}`
   const text = truncate(
     toLine(`${method.padEnd(METHOD_WIDTH)} ${target}`),
     Math.max(Math.min(REQUEST_WIDTH_MIN, Math.floor(width / 2)), width - note.length),
   )
   const styledCode = layout.hasColors ? colorize(selectColor(status), code) : code
   return time + styledCode + duration + truncate(text + note, width)
+}
+
+function formatReason(reason: string): string {
+  if (ADDRESS_SUBJECT.test(reason)) return reason.replace(ADDRESS_SUBJECT, 'the service ')
+  const text = reason.replace(ADDRESS_PREFIX, '')
+  return `Piko: ${text.replace(UNKNOWN_CA, 'untrusted certificate; add --tls.root-cas')}`
 }
 
 function selectColor(status: number): Parameters<typeof colorize>[0] {

@@ -141,6 +141,8 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   reason: string | undefined = undefined
   /** True if the stream carried a "client connection closed" notification instead of a request. */
   isCloseNotification = false
+  /** True if the agent rejected the request as invalid or unauthenticated. */
+  isRefused = false
   requestBytes = 0
   private timeoutMs = 0
   slot = 0
@@ -466,6 +468,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
 
   /** Rejects an invalid or unauthenticated request. */
   private refuse(reply: LocalReply): void {
+    this.isRefused = true
     if (this.stream.peerSupportsResetText !== true) return this.respond(reply)
     this.respond(withFailureHeader(reply, { cause: 'refused', reason: reply.error }))
   }

@@ -17,6 +17,8 @@ const SAFE_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS', 'TR
  * servers are not probed after a 400, because Django's logs a misleading error for each handshake.
  */
 const PLAINTEXT_400_SERVERS = /^(?:$|nginx|openresty|apache)/i
+/** After this many consecutive failures, a plain HTTP service may have switched to HTTPS. */
+const REPROBE_FAILURES = 2
 
 /** Infers from an HTTP service's responses that the listener needs different settings. */
 export class ServiceHints {
@@ -30,14 +32,15 @@ export class ServiceHints {
   /** False if Origin cannot be the cause of a 403, or once the service has accepted it. */
   private mayRejectOrigin: boolean
   private isProbeDue = false
-  /** True until the only probe starts, or the service proves that it speaks plain HTTP. */
-  private mayProbe: boolean
+  /** False once a probe has started, or the service has proved that it speaks plain HTTP. */
+  private mayProbe = true
+  /** Failures since the last plain HTTP response. Undefined until there has been one. */
+  private failureStreak: number | undefined = undefined
 
   constructor(service: ServiceAddress, { hostHeader, requestHeaders }: HeadRewriteSettings) {
     const { set, setFromFile, remove } = requestHeaders
     const changedNames = [...remove, ...[...set, ...setFromFile].map(([name]) => name)]
     this.service = service
-    this.mayProbe = !service.tls && service.path === undefined
     this.mayRejectOrigin =
       hostHeader !== 'preserve' && !changedNames.some((name) => name.toLowerCase() === 'origin')
   }
@@ -45,6 +48,8 @@ export class ServiceHints {
   /** Records that the service accepted a connection, but sent no valid response. */
   recordFailure(): void {
     this.isProbeDue = true
+    if (this.failureStreak !== undefined && ++this.failureStreak === REPROBE_FAILURES)
+      this.mayProbe = true
   }
 
   recordResponse(request: RequestHead, status: number, headers: Readonly<RawHeaders>): void {
@@ -53,6 +58,7 @@ export class ServiceHints {
       return
     }
     this.expectsTls = false
+    this.failureStreak = 0
     this.mayProbe = false
     if (!this.mayRejectOrigin || !isSameOriginWrite(request)) return
     if (status === 403) this.isOriginRejected = true
@@ -61,6 +67,7 @@ export class ServiceHints {
 
   /** Attempts a TLS handshake if a failure suggests that the service expects one. */
   probe(): void {
+    if (this.service.tls || this.service.path !== undefined || this.isProbing) return
     if (!this.isProbeDue || !this.mayProbe) return
     this.mayProbe = false
     this.isProbing = true

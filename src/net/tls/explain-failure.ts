@@ -1,7 +1,7 @@
 import type { PeerCertificate } from 'node:tls'
 import { errorCode } from '../../std/errors.ts'
 
-const UNKNOWN_CA =
+export const UNKNOWN_CA =
   'its certificate is signed by an authority that is not trusted here; add it to root_cas'
 const CLIENT_CERTIFICATE_REFUSED = 'it does not accept the client certificate'
 const HANDSHAKE_REFUSED =

@@ -41,8 +41,9 @@ async function startShare({
   const headers = { host: new URL(url).host, connection: 'keep-alive' }
   return {
     inspector,
+    program,
     list: async () => (await call('state')).requests,
-    replay: async ({ id }) => call(`requests/${id}/repeat`, 'POST'),
+    replay: async ({ id }, query = '') => call(`requests/${id}/repeat${query}`, 'POST'),
     open: (method, path, extraHeaders = {}) =>
       httpRequest({
         ...proxy,
@@ -177,4 +178,42 @@ test.each([
   ['localhost:3000', 'other than the shared one'],
 ])('--inspector-addr %s is refused', async (address, message) => {
   expect((await runPiko(['http', '3000', '--inspector-addr', address])).stderr).toContain(message)
+})
+
+test("a replay is listed while it runs, and the listener's timeout spares a stream", async () => {
+  const share = await startShare({ flags: ['--inspector-addr=127.0.0.1:0', '--timeout=1s'] })
+  for (const path of ['/events', '/hang']) await responseTo(share.open('GET', path).end())
+  await share.serve(({ url }, response) => url === '/events' && response.write('event'))
+  expect(await share.replay({ id: 1 }, '?wait=false')).toMatchObject({ id: 3, pending: true })
+  expect(await share.replay({ id: 2 })).toMatchObject({ reason: 'no response within 1s' })
+  expect((await share.list())[1]).toMatchObject({ id: 3, pending: true, status: 200 })
+  expect((await share.program.stop('SIGINT')).code).toBe(0)
+})
+
+test('requests without the password do not evict an admitted one', async () => {
+  const share = await startShare({ flags: ['--inspector-addr=127.0.0.1:0', '--password=s3cret'] })
+  await responseTo(share.open('GET', '/in', { authorization: `Basic ${btoa('x:s3cret')}` }).end())
+  for (let i = 0; i < 100; i++) await bodyOf(await responseTo(share.open('GET', '/').end()))
+  expect((await share.list()).at(-1).target).toBe('/in')
+})
+
+test('header values are shown as UTF-8, or else as Latin-1', async () => {
+  const share = await startShare()
+  const names = [Buffer.from('Zoë').toString('latin1'), 'Zoë']
+  await responseTo(share.open('GET', '/', { 'x-name': names }).end())
+  expect(Object.values((await share.list())[0].request_headers)).toContainEqual(['Zoë', 'Zoë'])
+})
+
+test('the duration includes the time for which a response was held', async () => {
+  const share = await startShare()
+  const request = share.open('POST', '/')
+  const response = responseTo(request)
+  request.write('half')
+  await expect.poll(share.list).toMatchObject([{ status: 502 }])
+  const [held] = await share.list()
+  request.end()
+  await response
+  const printed = JSON.parse((await share.program.line(/^\{"type":"request".*/))[0])
+  for (const finished of [printed, ...(await share.list())])
+    expect(finished.duration_ms).toBeGreaterThanOrEqual(Math.floor(held.duration_ms))
 })
