@@ -49,6 +49,20 @@ async function opens(page: Page, url: string): Promise<string> {
   )
 }
 
+/** Prefetches a URL with speculation rules, and returns Chromium's name for the outcome. */
+async function prefetch(page: Page, url: string): Promise<string> {
+  const devTools = await page.context().newCDPSession(page)
+  await devTools.send('Preload.enable')
+  const outcome = new Promise<string>((resolve) => {
+    devTools.on('Preload.prefetchStatusUpdated', ({ status, prefetchStatus }) => {
+      if (status === 'Ready' || status === 'Failure') resolve(prefetchStatus)
+    })
+  })
+  const content = JSON.stringify({ prefetch: [{ source: 'list', urls: [url] }] })
+  await page.addScriptTag({ type: 'speculationrules', content })
+  return outcome
+}
+
 const tcpRoute = ({ addresses }: RunningServer, host = '127.0.0.1') =>
   `ws://${host}:${addresses.proxy.port}/_piko/v1/tcp/${ENDPOINT}`
 const listenerRoute = ({ addresses }: RunningServer, host = '127.0.0.1') =>
@@ -138,7 +152,9 @@ test('a page cannot use the password that its visitor entered at another endpoin
   const reached = []
   const service = await HttpService.start(({ url }, response) => {
     if (url !== '/favicon.ico') reached.push(url)
-    response.writeHead(200, { 'content-type': 'text/html' }).end()
+    response
+      .writeHead(200, { 'content-type': 'text/html', 'access-control-allow-origin': '*' })
+      .end()
   })
   service.server.on('upgrade', ({ url }, socket) => {
     reached.push(url)
@@ -156,19 +172,36 @@ test('a page cannot use the password that its visitor entered at another endpoin
     reached.length = 0
     await page.evaluate(`fetch('http://${ann}/post',
       { method: 'POST', mode: 'no-cors', credentials: 'include' }).then(() => {}, () => {})`)
-    await opens(page, `ws://${ann}/socket`)
+    await page.setContent(`<iframe src="http://${ann}/frame"></iframe>`)
     await page.setContent(`<form method="post" action="http://${ann}/form"><button></form>`)
     await page.getByRole('button').dispatchEvent('click')
     await page.waitForURL('**/form')
+    expect(await page.title()).toBe(host === ann ? '' : 'Access denied')
+    await page.goto(`http://${host}/`)
+    await opens(page, `ws://${ann}/socket`)
     return reached
   }
   await page.goto(`http://guest:secret@${ann}/`)
+  await page.goto(`http://${bob}/`)
+  expect(await prefetch(page, `http://${ann}/prefetch`)).toBe('PrefetchFailedNon2XX')
   expect(await sendFrom(bob)).toEqual([])
+  // The WebSocket's 401 made the browser forget the password, leaving only the cookie.
+  await page.context().clearCookies()
+  await page.goto(`http://guest:secret@${ann}/`)
   expect(await sendFrom(`localhost:${sitePort}`)).toEqual([])
-  expect(await sendFrom(ann)).toEqual(['/post', '/socket', '/form'])
+  expect(await sendFrom(ann)).toEqual(['/post', '/frame', '/form', '/', '/socket'])
 
-  const pageWithPassword = await openPage()
-  await pageWithPassword.goto(`http://${bob}/`)
-  await opens(pageWithPassword, `ws://bob.piko.localhost:secret@${ann}/with-password`)
-  expect(reached).toContain('/with-password')
+  const loggedIn = await openPage()
+  await loggedIn.goto(`http://guest:secret@${ann}/`)
+  for (const sender of [loggedIn, await openPage()]) {
+    await sender.goto(`http://${bob}/`)
+    reached.length = 0
+    await opens(sender, `ws://bob.piko.localhost:secret@${ann}/socket`)
+    const put = async (credentials) =>
+      sender.evaluate(`fetch('http://${ann}/put', { method: 'PUT', credentials: '${credentials}',
+        headers: { authorization: 'Basic ' + btoa(location.hostname + ':secret'), 'x-app': '1' },
+      }).then(({ status }) => status, () => 'refused')`)
+    expect([await put('same-origin'), await put('include')]).toEqual([200, 'refused'])
+    expect(reached).toEqual(['/socket', '/put'])
+  }
 })

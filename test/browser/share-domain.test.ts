@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { LoginScene } from '../support/auth/login-scene.ts'
-import { openPage, whyNoChromium } from '../support/pages/browser.ts'
+import { openPage, startSite, whyNoChromium } from '../support/pages/browser.ts'
 import { startAgent } from '../support/piko/piko.ts'
 import { runPiko } from '../support/piko/run-piko.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
@@ -51,7 +51,7 @@ test.each([
   },
 )
 
-test('a login and a share link both end on the share domain', async () => {
+test('a login and a share link both end on the share domain, and do not work in a frame', async () => {
   const { url } = await startShare([DOMAIN], { endpoint: SHARE, allow: ['login', 'token'] })
   const page = await openPage()
   await page.goto(url)
@@ -64,4 +64,12 @@ test('a login and a share link both end on the share domain', async () => {
   await guest.goto(await createToken(`--sub guest --connect ${SHARE} --link ${url}`))
   await guest.getByRole('heading', { name: 'Hello' }).waitFor()
   expect(guest.url()).toBe(url)
+
+  for (const visitor of [page, guest]) {
+    await visitor.goto(`http://public-bob--web.shares.localhost:${await startSite()}/`)
+    const response = visitor.waitForResponse(`${url}frame`)
+    await visitor.setContent(`<iframe src="${url}frame"></iframe>`)
+    // Without the link, the guest is sent to the login.
+    expect((await response).status()).toBe(visitor === guest ? 302 : 403)
+  }
 })

@@ -31,7 +31,7 @@ export const LINK_MUTANTS: readonly Mutant[] = [
   {
     name: 'link-serves-siblings',
     file: 'src/server/access/share-links.ts',
-    search: '!mayUseAmbientCredentials(method, headers, getOrigin(check))',
+    search: '!mayUseAmbientCredentials(method, headers, getOrigin(check), { allowsFrames })',
     replace: 'false',
     why: "The page of one preview uses the visitor's session at another.",
     tests: ['test/system/access/access-table.test.ts'],

@@ -80,6 +80,7 @@ test('a session does not lift the limit on guesses', () => {
 })
 
 const SIBLING = { origin: 'https://bob.test' }
+const PREFLIGHT = { ...SIBLING, 'access-control-request-method': 'PUT' }
 const NAVIGATION = { 'sec-fetch-site': 'same-site', 'sec-fetch-mode': 'navigate' }
 
 test.each([
@@ -92,7 +93,18 @@ test.each([
   ["a sibling's link", 200, 'GET', NAVIGATION],
   ["a sibling's form", 403, 'POST', NAVIGATION],
   ["a sibling's script tag", 403, 'GET', { 'sec-fetch-site': 'same-site' }],
-  ["a sibling's WebSocket", 403, 'GET', SIBLING],
+  ["a sibling's WebSocket", 401, 'GET', { ...SIBLING, upgrade: 'websocket' }],
+  ["a sibling's frame", 403, 'GET', { ...NAVIGATION, 'sec-fetch-dest': 'iframe' }],
+  ["a sibling's object", 403, 'GET', { ...NAVIGATION, 'sec-fetch-dest': 'object' }],
+  ["a sibling's prefetch", 403, 'GET', { 'sec-fetch-site': 'none', 'sec-purpose': 'prefetch' }],
+  ['its own prefetch', 200, 'GET', { 'sec-fetch-site': 'same-origin', 'sec-purpose': 'prefetch' }],
+  ['a preflight without Authorization', 403, 'OPTIONS', PREFLIGHT],
+  [
+    'a preflight for Authorization',
+    204,
+    'OPTIONS',
+    { ...PREFLIGHT, 'access-control-request-headers': 'a,authorization' },
+  ],
   ['a sandboxed page', 403, 'GET', { origin: 'null' }],
   ['a plain HTTP page', 403, 'GET', { origin: 'http://ann.test', 'x-forwarded-proto': 'https' }],
 ])("with a visitor's cookie or password, %s gets %i", (_, status, method, sent) => {

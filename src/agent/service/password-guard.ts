@@ -2,8 +2,8 @@ import { createHash, timingSafeEqual } from 'node:crypto'
 import { headerListItems, headerValue, type RawHeaders, withoutHeader } from '../../http/headers.ts'
 import type { RequestHead } from '../../http1/head/head-parser.ts'
 import { BASIC_CHALLENGE, parseBasicAuth } from '../../net/http/basic-auth.ts'
-import { mayUseAmbientCredentials } from '../../net/http/cross-origin.ts'
-import { type LocalReply, requestError } from '../../net/http/local-reply.ts'
+import { isPreflight, mayUseAmbientCredentials } from '../../net/http/cross-origin.ts'
+import { type LocalReply, localReply, requestError } from '../../net/http/local-reply.ts'
 import { BoundedMap } from '../../std/bounded-map.ts'
 import { bucketDebtMs, chargeBucket } from '../../std/token-bucket.ts'
 import { PasswordSessions, SESSION_TTL_MS } from './password-sessions.ts'
@@ -27,6 +27,19 @@ const PASSWORD_REQUIRED: LocalReply = {
 }
 const WRONG_PASSWORD: LocalReply = { ...PASSWORD_REQUIRED, error: 'wrong password' }
 const CROSS_ORIGIN_DENIED = requestError(403, 'pages of other origins may not use this password')
+
+/**
+ * Lets any page send an Authorization header. Browsers reject these wildcards for a request that
+ * includes the visitor's cookies or cached password (Fetch standard, "CORS check").
+ */
+const PREFLIGHT_REPLY: LocalReply = {
+  ...localReply(204, {
+    'Access-Control-Allow-Origin': '*',
+    'Access-Control-Allow-Methods': '*',
+    'Access-Control-Allow-Headers': 'authorization, *',
+  }),
+  error: 'CORS preflight',
+}
 
 export interface PasswordAdmission {
   /** Added to the service's response, which shared caches must not store. */
@@ -87,12 +100,19 @@ export class PasswordGuard {
     hasSession: boolean,
     nowMs: number,
   ): LocalReply | undefined {
+    const requestedHeaders = headerListItems(head.headers, 'access-control-request-headers')
+    if (isPreflight(head) && requestedHeaders.includes('authorization')) return PREFLIGHT_REPLY
+    // A browser sends the credentials in a WebSocket's URL only after a 401.
+    const isWebSocket = headerListItems(head.headers, 'upgrade').includes('websocket')
+    const denial = isWebSocket
+      ? { ...PASSWORD_REQUIRED, error: CROSS_ORIGIN_DENIED.error }
+      : CROSS_ORIGIN_DENIED
     const credentials = parseBasicAuth(headerValue(head.headers, 'authorization') ?? '')
-    if (credentials === undefined) return hasSession ? CROSS_ORIGIN_DENIED : PASSWORD_REQUIRED
+    if (credentials === undefined) return hasSession ? denial : PASSWORD_REQUIRED
     const origin = headerValue(head.headers, 'origin') ?? ''
     const pageHost = URL.canParse(origin) ? new URL(origin).hostname : ''
     const isSentByPage = pageHost !== '' && credentials.user === pageHost
-    return isSentByPage ? this.checkPassword(head, nowMs) : CROSS_ORIGIN_DENIED
+    return isSentByPage ? this.checkPassword(head, nowMs) : denial
   }
 
   /** Returns undefined if the request has the correct password. */

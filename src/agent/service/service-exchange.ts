@@ -466,10 +466,10 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     this.finish()
   }
 
-  /** Rejects an invalid or unauthenticated request. */
+  /** Rejects an invalid or unauthenticated request, or answers a CORS preflight. */
   private refuse(reply: LocalReply): void {
     this.isRefused = true
-    if (this.stream.peerSupportsResetText !== true) return this.respond(reply)
+    if (reply.status < 400 || this.stream.peerSupportsResetText !== true) return this.respond(reply)
     this.respond(withFailureHeader(reply, { cause: 'refused', reason: reply.error }))
   }
 

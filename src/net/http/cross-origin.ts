@@ -20,15 +20,32 @@ export function isCrossOrigin(headers: Readonly<RawHeaders>, expectedOrigin: str
   return origin !== undefined && origin !== expectedOrigin
 }
 
+const FRAME_DESTINATIONS = new Set(['iframe', 'frame', 'fencedframe', 'object', 'embed'])
+
+/**
+ * Whether another origin may be framing or prefetching the page. Both are navigations that the
+ * visitor did not ask for. Chromium sends `Sec-Fetch-Site: none` for a prefetch by speculation
+ * rules, which hides who started it. A refused prefetch is discarded, so the link still works.
+ */
+export function isForeignFrameOrPrefetch(headers: Readonly<RawHeaders>): boolean {
+  const site = headerValue(headers, 'sec-fetch-site')
+  if (site === 'same-origin') return false
+  if (headerValue(headers, 'sec-purpose')?.startsWith('prefetch') === true) return true
+  return site !== 'none' && FRAME_DESTINATIONS.has(headerValue(headers, 'sec-fetch-dest') ?? '')
+}
+
 /**
  * Whether a request may use the credentials that a browser attaches automatically, such as cookies.
- * Pages of other origins may only link or redirect to the endpoint.
+ * Pages of other origins may only link or redirect to the endpoint. With `allowsFrames`, they may
+ * also frame or prefetch it.
  */
 export function mayUseAmbientCredentials(
   method: string,
   headers: Readonly<RawHeaders>,
   expectedOrigin: string,
+  { allowsFrames = false } = {},
 ): boolean {
+  if (!allowsFrames && isForeignFrameOrPrefetch(headers)) return false
   return !isCrossOrigin(headers, expectedOrigin) || isPageNavigation(method, headers)
 }
 
@@ -39,4 +56,15 @@ export function canChangeState(method: string, headers: Readonly<RawHeaders>): b
   return (
     (headerValue(headers, 'upgrade') ?? headerValue(headers, 'sec-websocket-version')) !== undefined
   )
+}
+
+/** Whether the request is a CORS preflight. */
+export function isPreflight({
+  method,
+  headers,
+}: {
+  readonly method: string
+  readonly headers: Readonly<RawHeaders>
+}): boolean {
+  return method === 'OPTIONS' && headerValue(headers, 'access-control-request-method') !== undefined
 }

@@ -14,6 +14,7 @@ import {
 } from '../../net/http/local-reply.ts'
 import { DAY_MS } from '../../std/duration.ts'
 import { normalizeHost } from '../../std/host-name.ts'
+import { isReservedName } from '../../std/reserved-name.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { AccessCheck, ShareLinkRejection } from './access-check.ts'
 import type { Verdict } from './access-request.ts'
@@ -139,8 +140,9 @@ export class ShareLinks {
     if (token === undefined) return undefined
     return whenResolved(this.verify(check, token, hostTenantId), (outcome): undefined => {
       if ('refused' in outcome) return ignoreLink(check, toRejection(outcome, request))
+      const allowsFrames = hostTenantId !== '' || !isReservedName(endpointId)
       // Browsers also send the cookie on requests from a sibling host or from the embedding page.
-      if (!mayUseAmbientCredentials(method, headers, getOrigin(check)))
+      if (!mayUseAmbientCredentials(method, headers, getOrigin(check), { allowsFrames }))
         return ignoreLink(check, { reply: CROSS_ORIGIN_DENIED, isAuthentic: true })
       const { tenantId } = outcome
       const expiresAtMs = (): number => this.gate.getShareLinkExpiryMs(outcome)

@@ -83,7 +83,7 @@ export function timeoutReply(timeoutMs: number): LocalReply {
   return { ...ERROR_REPLIES.timeout, detail }
 }
 
-const REPORTED_STATUSES: ReadonlySet<number> = new Set([400, 401, 429, 502, 504])
+const REPORTED_STATUSES: ReadonlySet<number> = new Set([400, 401, 403, 429, 502, 504])
 
 /** The headers of an agent's 4xx response that the node's replacement keeps. */
 const REFUSAL_HEADERS = ['WWW-Authenticate', 'Retry-After'] as const

@@ -13,6 +13,7 @@ import { findUnmetCondition } from '../../access/rules/claim-conditions.ts'
 import type { AccessRule } from '../../access/rules/settings.ts'
 import { isSecureUrl } from '../../../net/http/secure-url.ts'
 import { stripPrefix } from '../../../http/path-prefix.ts'
+import { isShare } from '../../hosts/share-domain.ts'
 import type { NodeServices } from '../feature.ts'
 import { withoutForgedCookies, withoutPikoCookies } from '../../access/cookies.ts'
 import {
@@ -27,6 +28,7 @@ import type { SharedLoginOptions, Site } from './login-flow.ts'
 import {
   canChangeState,
   isCrossOrigin,
+  isForeignFrameOrPrefetch,
   CROSS_ORIGIN_DENIED,
 } from '../../../net/http/cross-origin.ts'
 import { toWorkerSafeRedirect } from '../../access/service-workers.ts'
@@ -114,6 +116,8 @@ export class EndpointLogin implements AccessMethod {
       return undefined
     const origin = site.prefix ? site.url.slice(0, -site.prefix.length) : site.url
     if (canChangeState(method, headers) && isCrossOrigin(headers, origin))
+      return CROSS_ORIGIN_DENIED
+    if (isShare(accessRequest.routeKey) && isForeignFrameOrPrefetch(headers))
       return CROSS_ORIGIN_DENIED
     const cookie = sessions.renewIfDue(session, siteId, nowMs, site.prefix)
     const responseHeaders =

@@ -6,6 +6,7 @@ import { type Grant, type GrantContext, readTokenIdentity } from '../../../auth/
 import { type ProviderVerifier, UNVERIFIED_ISSUER_CLAIM } from '../../../auth/issuer-verifiers.ts'
 import { whenResolved } from '../../../auth/port-gate.ts'
 import { headerValue, withoutHeader } from '../../../http/headers.ts'
+import { isPreflight } from '../../../net/http/cross-origin.ts'
 import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
 import { ClientTlsFiles } from '../../../net/tls/client-tls-files.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
@@ -205,10 +206,6 @@ function hasScopes({ scopes }: AccessToken, rule: AccessRule): boolean {
 
 function getBearerToken({ headers }: EdgeRequest): string | undefined {
   return BEARER_PATTERN.exec(headerValue(headers, 'authorization') ?? '')?.[1]
-}
-
-function isPreflight({ method, headers }: EdgeRequest): boolean {
-  return method === 'OPTIONS' && headerValue(headers, 'access-control-request-method') !== undefined
 }
 
 export const oauth = defineFeature({
