@@ -63,6 +63,8 @@ export interface EndpointStatus {
   readonly access_description: string
   /** The endpoint's tunnels in the cluster. One listener can have several. */
   readonly listeners: number
+  /** True if the endpoint is online and serves only raw TCP, so that `url` does not work. */
+  readonly tcp_only?: boolean | undefined
   /** The node's Unix time. */
   readonly time_ms?: number | undefined
   /** Only with `?claimed` or `?listener`: whether another listener has taken over the endpoint. */
@@ -97,6 +99,7 @@ const statusShape = shapeValidator({
   access: 'text',
   access_description: 'text',
   listeners: 'integer',
+  tcp_only: 'boolean?',
   time_ms: 'integer?',
   replaced: 'boolean?',
   certificate: 'text',

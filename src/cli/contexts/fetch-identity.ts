@@ -1,8 +1,10 @@
 import type { AgentConfig } from '../../agent/settings.ts'
 import { parseAccountName } from '../../auth/account.ts'
+import { unverifiedClaims } from '../../net/http/token-claims.ts'
 import { fetchAccountInfo, fetchEndpointStatus } from '../../sdk/connect/node-queries.ts'
 import { PikoError } from '../../sdk/connect/piko-error.ts'
 import { maskUrls } from '../../std/mask-url.ts'
+import { shellQuote } from '../../std/shell-quote.ts'
 import type { EndpointLogin } from './endpoint-login.ts'
 import { readTokenExpiry } from './login-expiry.ts'
 import { toQueryTarget } from './query-target.ts'
@@ -29,12 +31,15 @@ export async function fetchIdentity(connect: ConnectSettings, login: EndpointLog
   const shares = []
   for (const id of info.shares ?? []) {
     const status = await fetchEndpointStatus(target, id)
-    shares.push({ endpoint_id: id, url: status?.url })
+    const command = status?.tcp_only ? `piko forward ${shellQuote(id)} <port>` : undefined
+    shares.push({ endpoint_id: id, url: command ? undefined : status?.url, command })
   }
+  const { email } = unverifiedClaims(token)
   const prefix = info.public_prefix ?? info.private_prefix ?? ''
   return {
     account: info.sharing ? parseAccountName(prefix) : undefined,
     subject: info.subject,
+    email: typeof email === 'string' ? email : undefined,
     url: maskUrls(url),
     tenant_id: target.tenantId,
     expires_at: readTokenExpiry(token),
@@ -47,10 +52,13 @@ export async function fetchIdentity(connect: ConnectSettings, login: EndpointLog
 /** Rewrites the document for people. */
 export function toIdentityView(identity: Awaited<ReturnType<typeof fetchIdentity>>): object {
   const { account, subject, url, shares, shares_total: total = 0 } = identity
-  const rows = shares?.map((share) => ({ address: share.url ?? share.endpoint_id }))
+  const rows = shares?.map((share) => ({
+    address: share.url ?? share.command ?? share.endpoint_id,
+  }))
   return {
     account: account ?? 'none',
     subject,
+    email: identity.email,
     url,
     tenant: identity.tenant_id,
     expires: identity.refreshable

@@ -51,7 +51,11 @@ export async function getFreshToken(saved: SavedLogin, route: NodeRoute): Promis
     try {
       await tryRefresh(saved, token, route)
     } catch (error) {
-      if (hasServerCode(error, 'revoked-token')) throw error
+      if (hasServerCode(error, 'revoked-token')) {
+        const { code, status, serverCode } = error
+        const message = `${error.message}; the saved login was deleted`
+        throw new PikoError(code, `${message}; run piko login ${url}`, { status, serverCode })
+      }
       failureCount += 1
       reason = describeError(error)
     }

@@ -131,3 +131,18 @@ test('runClusterChecks: reports shares that no domain isolates, and nodes that d
     findingsOf(node('n1', ids, unset), node('n2', ids, { sharing }), node('old', ids)),
   ).toEqual(['error sharing: n1, old: does not enforce the share domain shares.test'])
 })
+
+test('runClusterChecks: names every share domain if the nodes disagree', () => {
+  const ids = ['a', 'b']
+  const nodes = ids.map((id) => node(id, ids, { sharing: { domain: `${id}.test` } }))
+  expect(findingsOf(...nodes)).toEqual(
+    ids.map((id) => expect.stringMatching(`^error sharing: ${id}: .* ${id}.test`)),
+  )
+})
+
+test('runClusterChecks: reports nodes that are too old for sharing.http_only', () => {
+  const sharing = { enabled: true, domain: '', http_only: true }
+  expect(findingsOf(node('n1', ['old'], { sharing }), node('old', ['n1']))).toEqual([
+    expect.stringMatching(/^warning rules: old: .*sharing.http_only/),
+  ])
+})

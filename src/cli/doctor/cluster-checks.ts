@@ -82,7 +82,7 @@ const CHECKS: readonly {
     ok:
       "all access rules are valid, and none allows a trusted proxy's address or leaves " +
       'tenants unprotected',
-    find: findRuleWarnings,
+    find: (reports) => [...findRuleWarnings(reports), ...findNodesWithoutHttpOnly(reports)],
   },
   {
     check: 'headers',
@@ -242,6 +242,18 @@ function findRuleWarnings(reports: readonly Report[]): readonly Finding[] {
   )
 }
 
+function findNodesWithoutHttpOnly(reports: readonly Report[]): readonly Finding[] {
+  if (!reports.some(({ sharing }) => sharing?.enabled && sharing.http_only)) return []
+  const finding: Finding = {
+    status: 'warning',
+    detail:
+      'is too old to enforce sharing.http_only, so anonymous clients may reach TCP services and ' +
+      'networks that accounts expose',
+    advice: 'upgrade the node, and set sharing.http_only on it',
+  }
+  return mergeFindings(reports, ({ sharing }) => (sharing === undefined ? [finding] : []))
+}
+
 function findIdentityWarnings(reports: readonly Report[]): readonly Finding[] {
   const advice =
     'set proxy.forwarded: strict, unless a proxy in front authenticates users for your ' +
@@ -255,15 +267,18 @@ function findIdentityWarnings(reports: readonly Report[]): readonly Finding[] {
 
 /** The node that a client connects to enforces the share domain, so every node needs it. */
 function findUnisolatedShares(responses: readonly NodeResponse[]): readonly Finding[] {
-  const domain = responses.map(({ report }) => report?.sharing?.domain).find(Boolean)
+  const domains = [...new Set(responses.flatMap(({ report }) => report?.sharing?.domain || []))]
   const hasShares = responses.some(({ report }) => report?.sharing?.has_shares)
   const risk = hasShares ? NO_SHARE_DOMAIN : NO_SHARES_YET
   return mergeFindings(responses, ({ report }): Finding[] => {
     const sharing = report?.sharing
-    if (domain === undefined) return sharing?.enabled ? [risk] : []
-    if (sharing?.domain !== domain) {
+    if (domains.length === 0) return sharing?.enabled ? [risk] : []
+    if (!sharing?.domain || domains.length > 1) {
       const advice = 'set the same sharing.domain on every node, upgrade older nodes, and restart'
-      return [{ status: 'error', detail: `does not enforce the share domain ${domain}`, advice }]
+      const detail = sharing?.domain
+        ? `has the share domain ${sharing.domain}, but other nodes have a different one`
+        : `does not enforce the share domain ${domains.join(' or ')}`
+      return [{ status: 'error', detail, advice }]
     }
     return sharing.warning === undefined ? [] : [{ status: 'warning', detail: sharing.warning }]
   })

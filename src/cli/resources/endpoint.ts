@@ -1,3 +1,4 @@
+import { parseAccountName } from '../../auth/account.ts'
 import { flag, duration } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'
 import { text, choice } from '../../config/schema/text-fields.ts'
@@ -199,10 +200,13 @@ export async function warnIfUnknownEndpoint(invocation: EndpointInvocation): Pro
 }
 
 async function findBlockWarning(invocation: EndpointInvocation): Promise<string | undefined> {
-  const hint =
-    'a block takes one endpoint ID, not a pattern. To remove a user, run ' +
-    '"piko token revoke --sub <account>"'
-  return findUnknownEndpointWarning(invocation, invocation.id.includes('*') ? hint : undefined)
+  const { id, flags } = invocation
+  const hint = id.includes('*') ? 'a block takes one endpoint ID, not a pattern' : undefined
+  const warning = await findUnknownEndpointWarning(invocation, hint)
+  const account = flags.tenant ? undefined : parseAccountName(id)
+  if (warning === undefined || (hint === undefined && account === undefined)) return warning
+  const command = `piko token revoke --sub ${account ?? '<account>'}`
+  return `${warning} (to stop all of an account's shares, run "${command}")`
 }
 
 async function findUnknownEndpointWarning(

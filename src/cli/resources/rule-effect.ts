@@ -78,10 +78,14 @@ export function* listWarnings(
         ...stricter.map((other) => `- ${describe(other)}`),
         'Rules are evaluated in name order, and the first match decides.',
       ],
-      advice: [
-        'If this is not intended, narrow --endpoint or --path, or replace the name',
-        `"${name}" with one that sorts after "${lastName}".`,
-      ],
+      // The built-in rule for shares has no name, and always comes last.
+      advice:
+        lastName === ''
+          ? ['If this is not intended, narrow --endpoint or --path.']
+          : [
+              'If this is not intended, narrow --endpoint or --path, or replace the name',
+              `"${name}" with one that sorts after "${lastName}".`,
+            ],
     }
   }
 }

@@ -1,4 +1,4 @@
-import { parseAccountName, toAccountName } from '../../auth/account.ts'
+import { isHashedAccountName, parseAccountName, toAccountName } from '../../auth/account.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
@@ -17,6 +17,12 @@ import { TUNNELS } from './tunnel.ts'
 /** The properties of a revocation's result that count what it closed. */
 const CLOSED_COUNTS = ['tunnels', 'tcp_connections', 'websockets', 'streams']
 const NAMED_SUBJECTS_MAX = 5
+
+/** Printed for an account name that differs from the user name, which other tokens carry. */
+const ACCOUNT_NOTE =
+  "piko: an account name does not cover the user's tokens without an account (such as an MCP " +
+  "client's), or browser sessions if accounts come from a claim such as oid; revoke the email " +
+  'address too. Disable an SSO user at the identity provider, or they can log in again.\n'
 
 const REVOCATIONS: Collection<RevocationDocument> = {
   command: 'token list',
@@ -66,6 +72,9 @@ export const COMMANDS: readonly Command[] = [
         const hint = account ? `did you mean --sub ${account}?` : 'check the spelling'
         return `no open tunnel or connection matches ${JSON.stringify(jti || sub)}; ${hint}`
       },
+    },
+    async after({ flags: { sub, tenant }, context }) {
+      if (!tenant && isHashedAccountName(sub)) context.warn(ACCOUNT_NOTE)
     },
   }),
   writeCommand({

@@ -50,7 +50,7 @@ export class DialError extends CodedError<DialErrorCode> {
 /** Error bodies are short JSON objects, so reading stops after this many bytes. */
 const ERROR_BODY_BYTES_MAX = 4_096
 
-const asClaimError = shapeValidator({ claim: 'text' })
+const asErrorDetails = shapeValidator({ claim: 'text?', expires_at: 'text?' })
 
 /**
  * Converts an error response to a DialError with the server's message, such as
@@ -76,10 +76,14 @@ export async function readDialError(response: IncomingMessage): Promise<DialErro
   const error = readServerError(parsedBody)
   // Quote the `error` string as it is, because the manual lists errors under these strings.
   const text = error && (parsedBody as { readonly error: string }).error
-  const claim = asClaimError(parsedBody)?.claim
-  const note = claim && /^[ -~]{1,200}$/.test(claim) ? ` (failed claim: ${claim})` : ''
+  const fields = asErrorDetails(parsedBody)
+  const note = formatNote('failed claim:', fields?.claim) + formatNote('until', fields?.expires_at)
   const details = { status, isFromNode, isFromProxyPort: isProxyPortResponse(response), error }
   return new DialError('status', `${status}: ${text ?? response.statusMessage}${note}`, details)
+}
+
+function formatNote(label: string, value: string | undefined): string {
+  return value && /^[ -~]{1,200}$/.test(value) ? ` (${label} ${value})` : ''
 }
 
 export function isProxyPortResponse({ headers }: IncomingMessage): boolean {

@@ -48,6 +48,7 @@ export interface NodeReport {
   /** The effective `sharing` settings. Not reported by 0.5.0 and earlier. */
   readonly sharing?: {
     readonly enabled: boolean
+    readonly http_only: boolean
     /** Whether any share is connected to this node. */
     readonly has_shares: boolean
     /** Empty if the node enforces no share domain. */

@@ -21,23 +21,29 @@ import {
   ruleWarnings,
   sharingWarnings,
 } from './port-exposure.ts'
+import { findHttpOnlyOverrides } from '../access/rules/rule-warnings.ts'
 import { getSameSiteWarning } from '../hosts/share-domain-checks.ts'
 import { isShare } from '../hosts/share-domain.ts'
 
 /** Returns this node's version, clock and security settings. */
 export function buildNodeReport(
   settings: PortSettings & ServerConfig,
-  { authentication, tls, tenants, table, shareDomain }: RoutingServices,
+  { authentication, tls, tenants, table, shareDomain, accessRules }: RoutingServices,
 ): NodeReport {
   return {
     version: VERSION,
     time: new Date().toISOString(),
     open_ports: Array.from(openPortWarnings(settings), ({ port, text }) => ({ port, text })),
     plain_token_ports: findPlaintextTokenPorts(settings),
-    rule_warnings: [...ruleWarnings(settings, tenants.all()), ...sharingWarnings(settings)],
+    rule_warnings: [
+      ...ruleWarnings(settings, tenants.all()),
+      ...sharingWarnings(settings),
+      ...findHttpOnlyOverrides(accessRules.all),
+    ],
     identity_warnings: [...identityWarnings(settings)],
     sharing: {
       enabled: settings.sharing.enabled,
+      http_only: settings.sharing.httpOnly,
       has_shares: [...table.localNode.endpoints.keys()].some(isShare),
       domain: shareDomain.name,
       warning: getSameSiteWarning(settings),

@@ -64,8 +64,8 @@ test('templates are validated', () => {
 })
 
 test.each([
-  [{}, 'ask its owner for a share link'],
-  [{ 'WWW-Authenticate': 'Bearer realm="basic"' }, 'ask its owner for a share link'],
+  [{}, 'ask an administrator for a share link'],
+  [{ 'WWW-Authenticate': 'Bearer realm="basic"' }, 'ask an administrator for a share link'],
   [{ 'www-authenticate': ['Bearer', 'Basic realm="a"'] }, 'You must sign in'],
 ])('a 401 page with %j says what the visitor can do', (headers, text) => {
   expect(toPage({ ...requestError(401, 'no'), headers }).body).toContain(text)

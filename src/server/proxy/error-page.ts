@@ -25,8 +25,8 @@ const CONNECTION_LOST = {
 const TOKEN_REQUIRED = {
   title: 'This page is private',
   text:
-    'To open it in a browser, ask its owner for a share link. If you have an access token, ' +
-    'send it in an "Authorization: Bearer" header, for example with curl.',
+    'To open it in a browser, ask an administrator for a share link. If you have an access ' +
+    'token, send it in an "Authorization: Bearer" header, for example with curl.',
 }
 
 const CONTENT_BY_STATUS: Readonly<Partial<Record<number, PageContent>>> = {

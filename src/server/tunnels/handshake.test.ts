@@ -306,7 +306,7 @@ test("Handshake: enforces a tenant's endpoint and tunnel limits", async () => {
 
 test('Handshake: returns a retryable 503 for a blocked endpoint', async () => {
   const refusal = await new World().register('/piko/v1/upstream/blocked')
-  expect(refusal).toEqual({ status: 503, error: 'endpoint is blocked', kind: 'request' })
+  expect(refusal).toMatchObject({ status: 503, error: 'endpoint is blocked', kind: 'request' })
 })
 
 test.each([

@@ -495,11 +495,21 @@ export class UpstreamPort {
    * Rejects a handshake. The response includes the node id, because listeners treat a rejection as
    * final only if it comes from a Piko node.
    */
-  private refuse(request: LocalRequest, refusal: UpstreamError, address: string): void {
+  private refuse(
+    request: LocalRequest,
+    refusal: UpstreamError & Pick<LocalReply, 'json'>,
+    address: string,
+  ): void {
     if (request.isUpgrade) this.logRefusal(request, refusal, address)
-    const { status, error } = refusal
+    const { status, error, json } = refusal
     const headers = { ...refusal.headers, ...this.placement.headers() }
-    request.replyAndClose({ status, error, kind: error === '' ? 'empty' : 'request', headers })
+    request.replyAndClose({
+      status,
+      error,
+      kind: error === '' ? 'empty' : 'request',
+      headers,
+      ...(json && { json }),
+    })
   }
 
   /**

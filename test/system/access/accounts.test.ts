@@ -2,7 +2,8 @@ import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { connect } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
-import { WebSocketServer } from 'ws'
+import { WebSocket, WebSocketServer } from 'ws'
+import { readDialError } from '../../../src/net/outbound/dial-error.ts'
 import {
   fetchAccountInfo,
   fetchEndpointStatus,
@@ -247,15 +248,31 @@ test('an account name revokes its owner, and a write that misses leads with a wa
     ['token revoke --jti 7', 'no open tunnel or connection matches "7"'],
     ['token revoke --sub public-bob--*', 'did you mean --sub bob?'],
     ['token revoke --sub ann', 'revoke these subjects: "bob"'],
-    ['endpoint block public-ann--*', 'not a pattern'],
+    ['endpoint block public-ann--*', 'piko token revoke --sub ann'],
+    ['endpoint block public-ann--typo', 'piko token revoke --sub ann'],
   ]) {
     const { code, stdout, stderr } = await piko(line)
     expect([code, stderr.split('\n')[0]]).toEqual([0, expect.stringContaining(warning)])
     expect(stdout).toMatch(/^(revocation|block) stored/)
   }
   expect(await getStatus(node, PUBLIC)).toBe(200)
-  expect((await piko(`token revoke --sub ${account}`)).stdout).toMatch(/^tokens revoked/)
+  expect(await piko(`token revoke --sub ${account}`)).toMatchObject({
+    stdout: expect.stringMatching(/^tokens revoked/),
+    stderr: expect.stringContaining('does not cover'),
+  })
   expect(await failed).toMatchObject([{ message: '401: revoked token' }])
+})
+
+test("a blocked endpoint's agent is told when the block expires", async () => {
+  const node = await startEnrollingNode('n1', SHARING)
+  await runPiko(`endpoint block ${PUBLIC} ${atNode(node)}`)
+  const url = `${node.url}/piko/v1/upstream/${PUBLIC}`.replace('http', 'ws')
+  const socket = new WebSocket(url, { headers: { authorization: `Bearer ${ann}` } })
+  const [, response] = await once(
+    socket.on('error', () => {}),
+    'unexpected-response',
+  )
+  expect((await readDialError(response)).message).toMatch(/blocked \(until 2.*Z\)$/)
 })
 
 test('piko whoami shows only my shares, and piko account list shows all accounts', async () => {
@@ -284,6 +301,11 @@ test('piko whoami shows only my shares, and piko account list shows all accounts
     account: 'bob',
     shares: [{ endpoint_id: 'public-bob--web' }],
   })
+  const tcpShare = { endpointId: 'private-ann--db', flags: [`--connect.token=${ann}`] }
+  await startTcpAgent(node.addresses.upstream, node.addresses.admin, tcpShare)
+  await expect
+    .poll(async () => (await runPiko('whoami', { env })).stdout)
+    .toContain('piko forward private-ann--db <port>')
   expect(
     await runPiko('whoami', { env: { PIKO_URL: node.url, PIKO_TOKEN: 'a.b.c' } }),
   ).toMatchObject({
@@ -349,4 +371,10 @@ test('sharing.http_only keeps HTTP and WebSockets, and rejects TCP, TLS and netw
   expect(await passesTls('private-ann--tls')).toBe(false)
   await runPiko(`rule set tls --endpoint private-ann--tls --allow public ${atNode(node)}`)
   await expect.poll(async () => passesTls('private-ann--tls')).toBe(true)
+  expect(await getWarnings()).toEqual([])
+
+  const rate = `rule set rate --endpoint public-*--* --allow public --rate 100/s ${atNode(node)}`
+  expect((await runPiko(`${rate} --yes`)).stderr).toMatch(/WARNING.*sharing.http_only.*--path.\n/s)
+  expect(await getWarnings()).toEqual([expect.stringContaining('sharing.http_only does not apply')])
+  expect((await adminPage(node, '/status/node')).text).not.toContain('rule-unreachable')
 })

@@ -91,7 +91,9 @@ test.each([
     const response = await fetch(`${url}/piko/v1/upstream/alice--echo`, { headers })
     expect(await response.text()).toContain(lifetimeS === 1 ? 'expired' : 'revoked')
   })
-  expect(await new RunningProgram(STDIO, env).ended).toMatchObject(failure('revoked token'))
+  expect(await new RunningProgram(STDIO, env).ended).toMatchObject(
+    failure(lifetimeS === 1 ? 'revoked token; the saved login was deleted' : 'revoked token'),
+  )
   expect(readLogin()).toBeUndefined()
   expect(countTokenRequests()).toBe(2)
 })

@@ -52,6 +52,8 @@ export class RuleProblems {
     for (const rule of this.index.rules) {
       // Already reported as `invalid-rule`.
       if (rule.invalid !== undefined) continue
+      // The built-in rule for shares may be overridden. The doctor warns about that separately.
+      if (rule.isHttpOnly === true) continue
       const isTenantIgnored = rule.tenant !== '' && !this.hasNamespaces
       const winner = this.findWinner(getRequestSets(rule)[0] as RequestSet)
       if (winner === rule || !isStricter(rule, winner)) continue

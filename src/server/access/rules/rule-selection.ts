@@ -94,7 +94,8 @@ export function hasPath({ path }: Pick<AccessRule, 'path'>): boolean {
   return path !== '' && path !== '/'
 }
 
-function isHttpOnly(rule: AccessRule): boolean {
+/** Whether the rule denies all TCP and TLS connections. */
+export function isHttpOnly(rule: AccessRule): boolean {
   return (
     rule.isHttpOnly === true ||
     hasPath(rule) ||

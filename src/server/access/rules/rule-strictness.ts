@@ -1,5 +1,6 @@
 import { containsRanges } from '../../../net/limits/cidr-set.ts'
 import { parseClaimConditions } from './claim-conditions.ts'
+import { isHttpOnly } from './rule-selection.ts'
 import { type AccessRule, parseRate } from './settings.ts'
 
 /** Returns the rule that is equivalent to `proxy.auth`, which applies if no rule matches. */
@@ -26,8 +27,13 @@ export function buildFallbackRule(hasKeys: boolean): AccessRule {
  * other, such as `login` and `token`. Rate limits count only if both admit the same callers.
  */
 export function isStricter(rule: AccessRule, other: AccessRule): boolean {
-  if (deniesCaller(rule, other)) return true
+  if (deniesCaller(rule, other) || liftsHttpOnly(other, rule)) return true
   return other.allow.length > 0 && getRate(rule) < getRate(other) && !deniesCaller(other, rule)
+}
+
+/** Whether `rule` admits anonymous connections that `sharing.http_only` makes `other` deny. */
+export function liftsHttpOnly(rule: AccessRule, other: AccessRule): boolean {
+  return other.isHttpOnly === true && rule.allow.includes('public') && !isHttpOnly(rule)
 }
 
 /** Whether `rule` may deny a caller that `other` admits. */

@@ -2,8 +2,8 @@ import type { Diagnostic } from '../../../config/schema/section.ts'
 import { overlaps } from '../../../net/limits/cidr-set.ts'
 import { coversPattern } from '../../balancing/endpoint-pattern.ts'
 import { CoverageIndex } from './coverage-index.ts'
-import { covers, getRequestSets, type RequestSet } from './rule-coverage.ts'
-import { buildFallbackRule, deniesCaller, isStricter } from './rule-strictness.ts'
+import { covers, getRequestSets, intersect, type RequestSet } from './rule-coverage.ts'
+import { buildFallbackRule, deniesCaller, isStricter, liftsHttpOnly } from './rule-strictness.ts'
 import type { AccessRule } from './settings.ts'
 
 /** Reports rules that never apply because an earlier rule shadows them. */
@@ -104,6 +104,27 @@ function* findUncoveredTenants(
     )
     return
   }
+}
+
+/** Warns about public rules that take shares from the built-in rule of `sharing.http_only`. */
+export function* findHttpOnlyOverrides(rules: readonly AccessRule[]): Generator<string> {
+  const sharingRule = rules.at(-1)
+  if (sharingRule?.isHttpOnly !== true) return
+  const shares = getRequestSets(sharingRule)[0] as RequestSet
+  let index: CoverageIndex | undefined
+  const decidesShares = (rule: AccessRule): boolean =>
+    getRequestSets(rule)
+      .flatMap((requests) => intersect(requests, shares))
+      .some((requests) => (index ??= new CoverageIndex(rules)).find(requests) === rule)
+  const names = rules.flatMap((rule, i) =>
+    liftsHttpOnly(rule, sharingRule) && decidesShares(rule) ? [formatRuleName(rule, i)] : [],
+  )
+  if (names.length === 0) return
+  yield (
+    `sharing.http_only does not apply to the shares that match ${formatNames(names)}, so they ` +
+      'can expose a TCP service or a whole network to anonymous clients; narrow or delete each ' +
+      'rule that is not meant as an exception'
+  )
 }
 
 function formatNames(names: readonly string[]): string {

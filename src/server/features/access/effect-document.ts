@@ -94,7 +94,8 @@ export function toEffectDocument(write: RuleWrite, context: EffectContext): Effe
       ...(typeof id === 'string' && { name: id }),
       ...(typeof id === 'number' && { number: id + 1 }),
       label: id === undefined ? 'proxy.auth' : formatRuleName(rule, id),
-      admits: describeAllowed(rule),
+      admits:
+        describeAllowed(rule) + (rule.isHttpOnly ? ', over HTTP only (sharing.http_only)' : ''),
       stricter: isStricter(rule, written),
       looser: isStricter(written, rule),
     }

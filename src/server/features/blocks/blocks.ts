@@ -189,9 +189,11 @@ const BLOCKED_LISTENER_REPLY = { ...BLOCKED_REPLY, status: 503 } as const
 
 /** Returns a filter that rejects requests and listeners until `expiresAtMs` (Unix time in ms). */
 export function createBlockFilter(expiresAtMs: number): RequestFilter {
+  const expiresAt = Number.isFinite(expiresAtMs) ? new Date(expiresAtMs).toJSON() : undefined
+  const json = { error: BLOCKED_REPLY.error, expires_at: expiresAt }
   return {
     isBlocked: () => Date.now() < expiresAtMs,
     request: () => (Date.now() < expiresAtMs ? BLOCKED_REPLY : undefined),
-    listener: () => (Date.now() < expiresAtMs ? BLOCKED_LISTENER_REPLY : undefined),
+    listener: () => (Date.now() < expiresAtMs ? { ...BLOCKED_LISTENER_REPLY, json } : undefined),
   }
 }

@@ -131,6 +131,7 @@ export class NodeQueries implements QueryRoutes {
         ? describeAnonymousAccess(this.node, routeKey)
         : { access: 'blocked', access_description: `nobody: ${rejection.error}` }),
       listeners: table.countUpstreams(routeKey),
+      tcp_only: (!table.mayServeHttp(routeKey) && !table.tlsEndpoints.has(routeKey)) || undefined,
       time_ms: Date.now(),
       replaced: await isListenerReplaced(this.node, routeKey, query),
       ...(url?.protocol === 'https:'

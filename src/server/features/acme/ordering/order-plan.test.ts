@@ -273,6 +273,10 @@ test("OrderPlan: an account's stopped shares count against its quota, also under
     'public-ann--web.piko.test': 'deferred',
     'public-bob--web.piko.test': 'pending',
   })
+  const monitored = planOf({ flags: SHARING, yaml, progresses, online }).listCertificates()
+  expect(monitored.map(({ automatic }) => automatic.name)).not.toContain(
+    'public-ann--web.piko.test',
+  )
 })
 
 test("OrderPlan: hosts that a share claims count against its account's quota", () => {

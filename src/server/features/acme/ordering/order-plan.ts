@@ -101,12 +101,13 @@ export class OrderPlan {
   /**
    * Returns the entries for the node's certificate monitoring. A host name for which no certificate
    * can be ordered is included only if it had a certificate before. Otherwise a listener could
-   * trigger an alert just by choosing an invalid name.
+   * trigger an alert just by choosing an invalid name. The same goes for an account's own quota.
    */
   listCertificates(): ListedCertificate[] {
-    const plannedCertificates = Array.from(this.names.values(), (entry) => {
+    const plannedCertificates = [...this.names.values()].flatMap((entry) => {
       const { progress, deferral, revokedMs } = entry
       const validity = revokedMs ? { expiresMs: revokedMs, isRevoked: true } : getValidity(entry)
+      if (validity === undefined && deferral?.isAccountQuota === true) return []
       const failuresMax = validity === undefined ? FIRST_ORDER_FAILURES_MAX : 0
       const isOrderPending = deferral === undefined && (progress?.failures ?? 0) <= failuresMax
       return toListedCertificate(entry, validity, {

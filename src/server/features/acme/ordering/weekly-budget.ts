@@ -29,6 +29,8 @@ export interface Deferral {
   readonly reason: string
   /** When the rate limit will next allow the order, if known. */
   readonly retryAtMs?: number | undefined
+  /** Set if one account has used up its own quota, which affects nobody else. */
+  readonly isAccountQuota?: boolean
 }
 
 type Owner = Pick<WantedName, 'tenantId' | 'account'>
@@ -130,12 +132,13 @@ export class WeeklyBudget {
       const sharesQuota = Math.floor(limitPerDomain * ALL_ACCOUNTS_FRACTION)
       const accountQuota = Math.ceil(sharesQuota * ONE_ACCOUNT_FRACTION)
       // The narrowest limit comes first, because it is the last to free up.
+      const deferral = checkLimit(
+        `${domain} ${group} ${account}`,
+        accountQuota,
+        `account ${account}'s weekly quota`,
+      )
+      if (deferral !== undefined) return { ...deferral, isAccountQuota: true }
       return (
-        checkLimit(
-          `${domain} ${group} ${account}`,
-          accountQuota,
-          `account ${account}'s weekly quota`,
-        ) ??
         checkLimit(`${domain} ${group}`, sharesQuota, "all accounts' weekly quota") ??
         checkLimit(domain, limitPerDomain, 'the weekly budget')
       )
