@@ -5,6 +5,7 @@ import { path } from '../../config/schema/file-fields.ts'
 import { flag, parseBoolean } from '../../config/schema/number-fields.ts'
 import { type Section, section } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
+import { LINUX_NODE } from '../../std/linux-node.ts'
 import { serverConfig } from '../../server/settings.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { definePlainCommand, hideSecrets } from '../command.ts'
@@ -225,8 +226,16 @@ const upgradeCommand = definePlainCommand({
     automatic: flag({
       help: 'Follow the rollout and skip a version that failed here, as the update timer does.',
     }),
+    pinnedNode: flag({
+      help: 'Print the Node.js version and hashes that this build pins, as JSON.',
+    }),
   }),
-  async run({ flags: { name: givenName, check: isCheck, automatic: isAutomatic }, context }) {
+  async run({ flags, context }) {
+    const { name: givenName, check: isCheck, automatic: isAutomatic } = flags
+    if (flags.pinnedNode) {
+      context.print(`${JSON.stringify(LINUX_NODE)}\n`)
+      return ExitCode.ok
+    }
     if (!hasSystemd())
       throw new Error(
         'piko upgrade needs systemd. In a container, deploy a newer image. Elsewhere, replace ' +

@@ -4,9 +4,9 @@ import { basename, dirname, join } from 'node:path'
 /** Read-only access to a machine's file system, for planning an installation. */
 export interface Machine {
   /**
-   * Returns a file's mode and owner, following symlinks, or undefined if the file does not exist.
+   * Returns a file's metadata, following symlinks, or undefined if the file does not exist.
    */
-  stat(path: string): Readonly<Record<'mode' | 'uid' | 'gid', number>> | undefined
+  stat(path: string): Readonly<Record<'mode' | 'uid' | 'gid' | 'ino', number>> | undefined
   /** Resolves symlinks to give an absolute path. The trailing components need not exist. */
   realPath(path: string): string
   /** Lists a directory. Returns an empty list if it does not exist. */

@@ -1,7 +1,9 @@
 import { dirname, join } from 'node:path'
 import { UsageError } from '../usage.ts'
 import { isVisibleToServices, isWritableOnlyByRoot } from './file-access.ts'
+import { getSlots } from './installation.ts'
 import { commandStep, type Machine, type Step } from './machine.ts'
+import type { ServiceNames } from './service-names.ts'
 import { LIB_DIR, PROGRAM_PATH, UNIT_DIR } from './unit-file.ts'
 
 const COPY = ['install', '-D', '-m', '755'] as const
@@ -77,17 +79,26 @@ export function planSharedProgram(
  * Plans replacing /usr/local/bin/piko with a slot's upgraded program, unless npm manages that
  * command or another service runs it.
  */
-export function planSharedUpgrade(
-  { programDir, unit }: Readonly<Record<'programDir' | 'unit', string>>,
-  machine: Machine,
-): Step[] {
+export function planSharedUpgrade(names: ServiceNames, machine: Machine): Step[] {
+  const { unit } = names
+  const {
+    previous: { programDir },
+    next: replaced,
+  } = getSlots(names, machine)
   const head = machine.read(PROGRAM_PATH)?.toString('latin1', 0, LAUNCHER.length) ?? ''
   const path = head === LAUNCHER ? SHARED_BUNDLE : PROGRAM_PATH
   const isSymlink = machine.realPath(path) !== join(machine.realPath(dirname(path)), 'piko')
   const isBundle = machine.stat(join(programDir, 'node')) !== undefined
   const isSameKind = isBundle === head.startsWith('#!')
   if (isSymlink || !isSameKind || findDependentUnit(unit, machine) !== undefined) return []
-  return planReplace(path, [...COPY, join(programDir, 'piko')])
+  const [sharedNode, oldNode, newNode] = [LIB_DIR, replaced.programDir, programDir].map(
+    (directory) => machine.stat(join(directory, 'node'))?.ino,
+  )
+  const followsNode = sharedNode === oldNode && sharedNode !== newNode
+  return [
+    ...(followsNode ? planReplace(SHARED_NODE, ['ln', '-fP', join(programDir, 'node')]) : []),
+    ...planReplace(path, [...COPY, join(programDir, 'piko')]),
+  ]
 }
 
 /** Finds another service that runs PROGRAM_PATH. */

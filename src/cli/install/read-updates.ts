@@ -2,13 +2,14 @@ import { basename, dirname, resolve } from 'node:path'
 import { formatUpdateKeys, parseUpdateKeys } from '../../auth/release-signature.ts'
 import { parseFlags } from '../../config/read/flags.ts'
 import { configFlags, loadArguments } from '../../config/read/load-config.ts'
+import { LINUX_NODE } from '../../std/linux-node.ts'
 import { toError } from '../../std/errors.ts'
 import { UsageError } from '../usage.ts'
 import { readAgentConnection } from './agent-connection.ts'
 import { getSlots } from './installation.ts'
 import { selectFlags } from './listener-files.ts'
 import type { Machine } from './machine.ts'
-import { AGENT_SCHEMAS } from './read-service.ts'
+import { AGENT_SCHEMAS, type InstallInvocation } from './read-service.ts'
 import type { Service } from './service-plan.ts'
 import { getNonServiceWriters, isTrustedPath, readSmallFile } from './trusted-files.ts'
 import { updateFlags } from './update-flags.ts'
@@ -20,7 +21,7 @@ const BASE64_KEY = /^M[A-Za-z\d+/\s]{56,}={0,2}$/
 /** Returns a service's installed update settings, with the changes in the install flags. */
 export function readUpdates(
   service: Service,
-  argv: readonly string[],
+  { argv, env }: Pick<InstallInvocation, 'argv' | 'env'>,
   machine: Machine,
 ): UpdateSettings | undefined {
   if (service.names.program !== 'agent') return undefined
@@ -38,10 +39,12 @@ export function readUpdates(
     ? [`--update-group=${installed.group}`, `--update-interval=${installed.interval_s}s`]
     : []
   const { config } = loadArguments(updateFlags, [...keptFlags, ...givenFlags])
+  const hasPinnedNode = process.versions.node === LINUX_NODE.version
   return {
     keys,
     group: config.updateGroup,
     interval_s: Math.ceil(config.updateIntervalMs / 1_000),
+    node_mirror: (hasPinnedNode && env['PIKO_NODE_MIRROR']) || installed?.node_mirror,
     files: copyConnectionFiles(service, machine),
   }
 }

@@ -24,7 +24,10 @@ export async function runInstall(
   { argv, isDryRun }: { readonly argv: readonly string[]; readonly isDryRun: boolean },
   context: CommandContext,
 ): Promise<number> {
-  const service = { ...requestedService, updates: readUpdates(requestedService, argv, machine) }
+  const service = {
+    ...requestedService,
+    updates: readUpdates(requestedService, { argv, env: context.env }, machine),
+  }
   const plan = planInstall(service, getProgramFiles(), machine)
   // The detached process plans again, once no other installation can change the machine.
   if (!isDryRun && getDetachedArguments(context) === undefined)

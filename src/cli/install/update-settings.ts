@@ -13,6 +13,8 @@ export interface UpdateSettings {
   readonly keys: string
   readonly group: string
   readonly interval_s: number
+  /** The npm registry from which install.sh downloaded the agent's Node.js, if it did. */
+  readonly node_mirror?: string | undefined
   /** Copies of the files with the agent's connection settings, by path. May contain secrets. */
   readonly files: Readonly<Record<string, unknown>>
 }
@@ -21,6 +23,7 @@ const settingsShape = shapeValidator({
   keys: 'text',
   group: 'text',
   interval_s: 'integer',
+  node_mirror: 'text?',
   files: 'object',
 })
 

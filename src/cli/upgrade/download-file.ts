@@ -10,7 +10,6 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { DOWNLOAD_PATH } from '../../net/http/port-routes.ts'
 import { retryAfterMs } from '../../net/outbound/http-request.ts'
 import { REQUEST_TIMEOUT_MS, type UpdateClient } from './update-client.ts'
 import { classifyFailure, UpgradeError } from './upgrade-error.ts'
@@ -22,9 +21,11 @@ const FAILURES_MAX = 5
 const RETRY_DELAY_MS = 1_000
 const UNSIGNED_BYTES_MAX = 512 * 2 ** 20
 
-export interface RemoteFile {
+interface RemoteFile {
   readonly name: string
-  readonly sha256: string
+  readonly urlPath: string
+  /** The SHA-256 or SHA-512, in hex. */
+  readonly digest: string
   /** Unknown without a signature. */
   readonly size?: number
 }
@@ -40,21 +41,21 @@ interface Download {
 /** Downloads or resumes a file, and returns its path once the bytes on disk are verified. */
 export async function downloadFile(download: Download): Promise<string> {
   const { file, directory } = download
-  const path = join(directory, file.sha256)
+  const path = join(directory, file.digest)
   mkdirSync(directory, { recursive: true, mode: 0o700 })
-  for (const name of readdirSync(directory)) if (name !== file.sha256) rmSync(join(directory, name))
+  for (const name of readdirSync(directory)) if (name !== file.digest) rmSync(join(directory, name))
   appendFileSync(path, '')
-  if ((await hashFile(path)) === file.sha256) return path
+  if (await isIntact(path, file)) return path
   await fetchWithRetries(download, path)
-  if ((await hashFile(path)) === file.sha256) return path
+  if (await isIntact(path, file)) return path
   rmSync(path)
-  throw new UpgradeError('checksum', `${file.name} does not have the SHA-256 ${file.sha256}`)
+  throw new UpgradeError('checksum', `${file.name} does not have the checksum ${file.digest}`)
 }
 
-async function hashFile(path: string): Promise<string> {
-  const hash = createHash('sha256')
+async function isIntact(path: string, { digest }: RemoteFile): Promise<boolean> {
+  const hash = createHash(`sha${digest.length * 4}`)
   for await (const chunk of createReadStream(path)) hash.update(chunk as Buffer)
-  return hash.digest('hex')
+  return hash.digest('hex') === digest
 }
 
 async function fetchWithRetries(download: Download, path: string): Promise<void> {
@@ -92,9 +93,8 @@ async function fetchRest(
   const idleTimer = setTimeout(() => controller.abort(), REQUEST_TIMEOUT_MS)
   try {
     let { size } = statSync(path)
-    const target = `${DOWNLOAD_PATH}${file.name}?sha256=${file.sha256}`
     const response = await client.get(
-      target,
+      file.urlPath,
       controller.signal,
       size > 0 ? { range: `bytes=${size}-` } : {},
     )

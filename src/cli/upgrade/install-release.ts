@@ -1,32 +1,40 @@
 import { spawnSync } from 'node:child_process'
-import { statfsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
+import { DOWNLOAD_PATH } from '../../net/http/port-routes.ts'
 import type { CommandContext } from '../command.ts'
 import { readVersion } from '../install/describe-upgrade.ts'
 import { LOCAL_MACHINE as machine } from '../install/machine.ts'
 import { runTrial, type TrialResult } from '../install/run-trial.ts'
 import { getInstanceName } from '../install/service-names.ts'
 import { applySteps, RECONNECT_TIMEOUT_MS, waitForTunnels } from '../install/systemd.ts'
-import { LIB_DIR, SYSTEM_PATH, UNIT_DIR } from '../install/unit-file.ts'
+import { SYSTEM_PATH } from '../install/unit-file.ts'
 import { getUpdatePaths } from '../install/update-state.ts'
+import { checkSpace } from './check-space.ts'
 import { downloadFile } from './download-file.ts'
 import { type Release, selectRelease } from './select-release.ts'
-import { UpgradeError } from './upgrade-error.ts'
+import { describeFailure, UpgradeError } from './upgrade-error.ts'
+import { upgradeNode } from './upgrade-node.ts'
 import { planUpgrade, type UpgradePlan } from './upgrade-plan.ts'
 import type { UpgradeTarget } from './upgrade-target.ts'
 
-const MIB = 2 ** 20
-/** The space that an upgrade leaves free, for the agent and for a rollback. */
-const SPARE_BYTES = 16 * MIB
 const SELF_CHECK_TIMEOUT_MS = 150_000
 const SELF_CHECK_TRIES = 3
 
 /** Downloads a release into the unused slot, and tests it. Does not affect the running agent. */
-export async function stageRelease(target: UpgradeTarget, release: Release): Promise<UpgradePlan> {
+export async function stageRelease(
+  target: UpgradeTarget,
+  release: Release,
+  context: CommandContext,
+): Promise<UpgradePlan> {
   const { names, client, next } = target
   const { file, version } = release
   checkSpace(target, file.size)
-  const path = await downloadFile({ client, file, directory: getUpdatePaths(names).downloads })
+  const urlPath = `${DOWNLOAD_PATH}${file.name}?sha256=${file.sha256}`
+  const path = await downloadFile({
+    client,
+    file: { ...file, urlPath, digest: file.sha256 },
+    directory: join(getUpdatePaths(names).downloads, 'piko'),
+  })
   const plan = planUpgrade(target, { ...release, path }, machine)
   checkSpace(target)
   applySteps(plan.prepare)
@@ -36,24 +44,12 @@ export async function stageRelease(target: UpgradeTarget, release: Release): Pro
     throw new UpgradeError('self-check', `${file.name} does not run on this machine`)
   if (reportedVersion !== version)
     throw new UpgradeError('self-check', `${file.name} reports the version ${reportedVersion}`)
+  // An unreachable registry must not hold back a fix. The next upgrade tries again.
+  await upgradeNode(target).catch((error: unknown) =>
+    context.warn(`note: Node.js was not upgraded: ${describeFailure(error).message}\n`),
+  )
   await checkUpdater(target)
   return plan
-}
-
-/** Assumes that the new program is as large as the installed one. */
-function checkSpace({ names, previous }: UpgradeTarget, downloadBytes = 0): void {
-  const programBytes = statSync(join(previous.programDir, 'piko')).size
-  const needs = [
-    [getUpdatePaths(names).directory, downloadBytes],
-    [LIB_DIR, programBytes],
-    [UNIT_DIR, 0],
-  ] as const
-  for (const [path, bytes] of needs) {
-    const { bavail, bsize } = statfsSync(path)
-    if (bavail * bsize >= bytes + SPARE_BYTES) continue
-    const neededMib = Math.ceil((bytes + SPARE_BYTES) / MIB)
-    throw new UpgradeError('disk-full', `${path} needs ${neededMib} MiB of free space`)
-  }
 }
 
 /**

@@ -136,7 +136,7 @@ class Upgrade {
         `This continues if you are disconnected. Result: journalctl -t ${JOURNAL_TAG}\n`,
       )
     context.print(`Downloading ${release.file.name}.\n`)
-    const plan = await stageRelease(target, release)
+    const plan = await stageRelease(target, release, context)
     // The operator may have paused the rollout during a long download.
     const latest = this.isAutomatic ? await this.fetchDecision() : undefined
     if (latest && (latest.decision !== 'upgrade' || latest.offer.version !== version)) {
@@ -190,11 +190,10 @@ class Upgrade {
     const { names } = this.target
     const steps = planSlotCleanup(names, machine)
     if (steps.length === 0) return
-    const { programDir } = getSlots(names, machine).previous
     const sharedVersion = readVersion({ command: [PROGRAM_PATH], unitText: '' })?.split(' ')[0]
     try {
       if (isNewerVersion(version, sharedVersion ?? version))
-        applySteps(planSharedUpgrade({ programDir, unit: names.unit }, machine))
+        applySteps(planSharedUpgrade(names, machine))
     } catch (error) {
       this.context.warn(`note: ${PROGRAM_PATH} was not upgraded: ${describeError(error)}\n`)
     }

@@ -6,13 +6,13 @@ import {
 } from '../../auth/release-signature.ts'
 import { DOWNLOAD_PATH } from '../../net/http/port-routes.ts'
 import { isSelected, type UpdateOffer } from '../../protocol/updates.ts'
-import { CHECKSUMS_FILE } from '../../server/features/downloads/settings.ts'
 import { isNewerVersion } from '../../auth/is-newer-version.ts'
 import type { UpdateSettings } from '../install/update-settings.ts'
 import type { UpdateState } from '../install/update-state.ts'
-import type { RemoteFile } from './download-file.ts'
 import { TRIES_MAX, UpgradeError } from './upgrade-error.ts'
 import type { UpgradeTarget } from './upgrade-target.ts'
+
+const CHECKSUMS_PATH = `${DOWNLOAD_PATH}checksums.txt`
 
 export type Decision = 'upgrade' | 'current' | 'older' | 'unselected' | 'failed'
 
@@ -37,7 +37,7 @@ export function countTries({ version, attempt }: UpdateOffer, { tries }: UpdateS
 
 export interface Release {
   readonly version: string
-  readonly file: RemoteFile
+  readonly file: { readonly name: string; readonly sha256: string; readonly size?: number }
   /** The update settings that apply once the release is installed. */
   readonly settings: UpdateSettings | undefined
 }
@@ -51,7 +51,7 @@ export async function selectRelease(offer: UpdateOffer, target: UpgradeTarget): 
   const platform = isBundle ? BUNDLE_PLATFORM : `linux-${process.arch}`
   const files = manifest.files.filter((file) => file.platform === platform)
   // An executable may be signed both as it is and as an archive.
-  const checksums = files.length > 1 ? await client.fetchText(DOWNLOAD_PATH + CHECKSUMS_FILE) : ''
+  const checksums = files.length > 1 ? await client.fetchText(CHECKSUMS_PATH) : ''
   const file = files.find(({ sha256 }) => checksums.includes(sha256)) ?? files[0]
   if (file === undefined)
     throw new UpgradeError(
@@ -70,7 +70,7 @@ async function selectUnsignedRelease(version: string, target: UpgradeTarget): Pr
       'an upgrade needs a pinned key, or HTTPS with a verified certificate',
     )
   const baseName = getFileName(version, target)
-  const checksums = await client.fetchText(DOWNLOAD_PATH + CHECKSUMS_FILE)
+  const checksums = await client.fetchText(CHECKSUMS_PATH)
   const file = [...checksums.matchAll(/^([\da-f]{64}) {2}(\S+)$/gm)]
     .map(([, sha256 = '', name = '']) => ({ name, sha256 }))
     .find(({ name }) => name === baseName || name === `${baseName}.tar.gz`)

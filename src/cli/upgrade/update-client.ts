@@ -2,6 +2,7 @@ import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'
 import { isSecureUrl } from '../../net/http/secure-url.ts'
 import { readText, sendRequest } from '../../net/outbound/http-request.ts'
 import { ClientTls } from '../../net/tls/client-tls.ts'
+import { loadDefaultCas } from '../../net/tls/system-trust.ts'
 import {
   DEFAULT_UPDATE_GROUP,
   parseUpdateOffer,
@@ -23,6 +24,7 @@ export class UpdateClient {
   /** Whether a response is known to come from the server. */
   readonly isAuthenticated: boolean
   private readonly url: string
+  private readonly rootCas: string | Buffer | undefined
   private readonly tls: ClientTls
   private readonly proxyUrl: URL | undefined
 
@@ -31,8 +33,15 @@ export class UpdateClient {
     this.origin = httpUrl.origin
     this.isAuthenticated = isSecureUrl(httpUrl) && tls.insecureSkipVerify !== true
     this.url = url
+    this.rootCas = tls.rootCas
     this.tls = new ClientTls(tls)
     this.proxyUrl = proxyUrl === '' ? undefined : parseProxyUrl(proxyUrl)
+  }
+
+  /** Returns a client for an npm registry. It also trusts public CAs, and has no certificate. */
+  withRegistry(url: string): UpdateClient {
+    const rootCas = [...loadDefaultCas(), String(this.rootCas ?? '')].join('\n')
+    return new UpdateClient({ url, proxyUrl: this.proxyUrl?.href ?? '', tls: { rootCas } })
   }
 
   async get(

@@ -100,7 +100,12 @@ test.each([
 
 describe('downloads', () => {
   const BODY = '0123456789'
-  const file = { name: 'piko_1.10.0.cjs', size: BODY.length, sha256: hash('sha256', BODY) }
+  const file = {
+    name: 'piko_1.10.0.cjs',
+    size: BODY.length,
+    urlPath: '/',
+    digest: hash('sha256', BODY),
+  }
   const reply =
     (status, body = '', headers = {}) =>
     (response) =>
@@ -136,7 +141,7 @@ describe('downloads', () => {
     const { download, directory } = await serve(cutOff, reply(status, BODY), reply(200, BODY))
     writeFileSync(join(directory, 'leftover'), '')
     expect(await download()).toBe(BODY)
-    expect(readdirSync(directory)).toEqual([file.sha256])
+    expect(readdirSync(directory)).toEqual([file.digest])
   })
 
   test.each([

@@ -1,5 +1,5 @@
 import { singleQuote } from '../../../std/shell-quote.ts'
-import { LINUX_NODE } from './linux-node.ts'
+import { LINUX_NODE } from '../../../std/linux-node.ts'
 import type { ProgramFile } from './program-files.ts'
 
 /** Formats the checksums of the downloadable files, in `sha256sum` format. */
@@ -206,6 +206,8 @@ if [ "$os:$program" = darwin:piko ]; then codesign --force --sign - "$work/piko"
   fail "$name does not run on this machine, for the reason above."
 
 if [ "$user" = 0 ]; then
+  # Automatic updates get newer versions of Node.js from the same registry.
+  export PIKO_NODE_MIRROR="$mirror"
   \${node:+"$node"} "$work/$program" install agent --connect.url "$url" "$@" </dev/null
   rm -f "$cache"/download-*
 else
