@@ -61,6 +61,11 @@ export class Host {
     writeFileSync(join(this.root, path), content)
   }
 
+  /** Reads a file as the running machine sees it, including its mounts. */
+  read(path: string): string {
+    return readFileSync(join('/proc', this.systemdPid, 'root', path), 'utf8')
+  }
+
   copy(from: string, path: string): void {
     cpSync(from, join(this.root, path), { recursive: true, dereference: true })
   }

@@ -1,0 +1,156 @@
+import assert from 'node:assert/strict'
+import { hash } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { VERSION } from '../../src/std/version.ts'
+import { BUNDLE } from '../support/piko/running-program.ts'
+import { startShared } from '../support/runner/clean-up.ts'
+import { eventually } from '../support/runner/eventually.ts'
+import { Pebble } from '../support/tls/pebble.ts'
+import { Host, makeNetwork, NODE_ADDRESS } from './host.ts'
+import { startService } from './traffic.ts'
+
+export const DOMAIN = 'piko.example.com'
+export const NEW_VERSION = '9.0.0'
+
+/** Returns this build under another version. It first runs the machine's /etc/fault-<version>. */
+export function buildVersion(version: string): string {
+  const path = JSON.stringify(`/etc/fault-${version}`)
+  const hook = `{const fs = require('node:fs')
+    if (fs.existsSync(${path})) eval(fs.readFileSync(${path}, 'utf8'))}`
+  return readFileSync(BUNDLE, 'utf8')
+    .replace(`VERSION="${VERSION}"`, `VERSION="${version}"`)
+    .replace(`{"version":"${VERSION}"`, `{"version":"${version}"`)
+    .replace("'use strict';", `$&${hook}`)
+}
+
+/** A node that serves a signed NEW_VERSION, and the machines around it. */
+export class Fleet {
+  server: Host
+  rootPem: string
+  /** The address of the service behind every agent. */
+  web: string
+  private readonly hosts: Host[] = []
+  private stopShared: () => Promise<void>
+
+  /** `downloads` is a directory with the release's files. */
+  async start(downloads: string): Promise<void> {
+    makeNetwork()
+    let pebble: Pebble
+    this.stopShared = await startShared(async () => {
+      pebble = await Pebble.start({ httpPort: 80, tlsPort: 443 })
+      this.web = await startService('web')
+    })
+    this.rootPem = pebble.rootPem
+    this.server = new Host('node')
+    this.server.copy(pebble.directoryCa, '/etc/pebble.pem')
+    this.server.copy(downloads, '/srv/downloads')
+    await this.boot(this.server, NEW_VERSION)
+    await this.server.must(`chmod -R a+rX /etc/pebble.pem /srv/downloads
+      /opt/piko init --domain ${DOMAIN} --email ops@example.com \
+        --acme.directory ${pebble.directory} --acme.root-cas /etc/pebble.pem
+      /opt/piko install server --config.path piko/server.yaml --downloads.dir /srv/downloads`)
+    await this.admin(`mkdir public
+      for key in update other next; do
+        piko key generate $key.pem --public-key-file public/$key.pub
+      done
+      piko release sign /srv/downloads --key-file update.pem > piko.sig
+      piko release publish piko.sig
+      piko rollout set default --percent 100
+      piko join-key create --names '*' --uses 99 > public/join-key
+      piko token create --key-file piko/signing.pem --sub me --listen 'app*' > public/token`)
+    await eventually(async () =>
+      this.server.must(`curl -sS --cacert /etc/ca.pem https://${DOMAIN}`),
+    )
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.hosts.map(async (host) => host.powerOff()))
+    await this.stopShared()
+  }
+
+  async admin(script: string): Promise<string> {
+    return this.server.must(`export PIKO_ADMIN_TOKEN=$(cat piko/admin.token); ${script}`)
+  }
+
+  /** Boots a machine with this build in /opt/piko, and the keys and tokens in root's home. */
+  async addDevice(name: string): Promise<Device> {
+    const device = new Device(name, 100 + this.hosts.length, this.web)
+    device.save('/etc/machine-id', `${hash('md5', name)}\n`)
+    device.copy(join(this.server.root, 'root', 'public'), '/root')
+    await this.boot(device, VERSION)
+    return device
+  }
+
+  private async boot(host: Host, version: string): Promise<void> {
+    this.hosts.push(host)
+    host.copy(process.execPath, '/usr/bin/node')
+    host.save('/opt/piko', buildVersion(version))
+    host.save('/etc/hosts', `127.0.0.1 localhost\n${NODE_ADDRESS} ${DOMAIN}\n`)
+    host.save('/etc/ca.pem', this.rootPem)
+    await host.boot()
+    // The tests start each check. A timer could otherwise fire at any moment.
+    host.save(
+      '/etc/systemd/system/piko-update@.timer.d/late.conf',
+      '[Timer]\nOnBootSec=\nOnActiveSec=1d\n',
+    )
+    await host.must('chmod 755 /opt/piko /usr/bin/node')
+  }
+}
+
+export const CONNECT_FLAGS = `--connect.url https://${DOMAIN} --connect.tls.root-cas /etc/ca.pem`
+
+/** A machine whose agent is the service piko-agent@app. */
+export class Device extends Host {
+  private readonly listener: string
+
+  constructor(name: string, number: number, web: string) {
+    super(name, number)
+    this.listener = `http ${name} ${web} --join-key-file join-key`
+  }
+
+  async install(
+    flags = '--update-key update.pub',
+    { program = '/opt/piko', listener = this.listener } = {},
+  ) {
+    return this.must(`${program} install agent ${listener} --name app ${CONNECT_FLAGS} ${flags}`)
+  }
+
+  /** Makes a version run `code` whenever it starts. */
+  setFault(code: string, version = NEW_VERSION): void {
+    this.save(`/etc/fault-${version}`, code)
+  }
+
+  /** Runs one automatic check, and returns its log. */
+  async update(): Promise<string> {
+    return this.must(`since=$(date +%s.%6N); systemctl start piko-update@app 2>/dev/null || true
+      journalctl --sync; journalctl -t piko-update -o cat --since @$since`)
+  }
+
+  readStatus() {
+    return JSON.parse(this.read('/var/lib/piko-update-app/status.json'))
+  }
+
+  /** Waits until the committed program runs with this status, and returns its version. */
+  async untilRunning(status = 'ready'): Promise<string> {
+    const output = await eventually(async () =>
+      this.must(`flock /run/piko-install.lock sleep 0.5
+        show() { systemctl show --value -p $1 piko-agent@app; }
+        unit=/etc/systemd/system/piko-agent@app.service
+        set -x
+        [ "$(show SubState) $(show StatusText) $(show FragmentPath)" = "running ${status} $unit" ]
+        program=$(grep -oP '^ExecStart=\\K\\S+' $unit)
+        grep -qF $program /proc/$(show MainPID)/cmdline
+        PATH=$(dirname $program) $program version`),
+    )
+    return /^piko (\S+)/m.exec(output)[1]
+  }
+
+  /** Runs a check that must end with a connected agent of this version, and this failure. */
+  async expectUpdate(version: string, reason?: string): Promise<string> {
+    const log = await this.update()
+    assert.equal(this.readStatus().failure?.reason, reason, log)
+    assert.equal(await this.untilRunning(), version, log)
+    return log
+  }
+}
