@@ -140,7 +140,9 @@ export class ShareLinks {
     if (token === undefined) return undefined
     return whenResolved(this.verify(check, token, hostTenantId), (outcome): undefined => {
       if ('refused' in outcome) return ignoreLink(check, toRejection(outcome, request))
-      const allowsFrames = hostTenantId !== '' || !isReservedName(endpointId)
+      // With embed origins, the browser enforces their list through `frame-ancestors`.
+      const allowsFrames =
+        this.options.isEmbeddable || hostTenantId !== '' || !isReservedName(endpointId)
       // Browsers also send the cookie on requests from a sibling host or from the embedding page.
       if (!mayUseAmbientCredentials(method, headers, getOrigin(check), { allowsFrames }))
         return ignoreLink(check, { reply: CROSS_ORIGIN_DENIED, isAuthentic: true })

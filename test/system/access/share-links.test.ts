@@ -375,6 +375,25 @@ test('share links: one link opens several endpoints of a host, and its token is 
   expect(JSON.stringify(seen)).not.toContain('piko-link')
 })
 
+test.each([
+  [[], 403],
+  // The share has no agent, so an admitted request gets a 502.
+  [['https://console.test'], 502],
+])(
+  "share links: framing an account's share with embed origins %j gets %i",
+  async (origins, status) => {
+    const { proxy } = await startScene({ link_embed_origins: origins })
+    const host = 'private-ann--web.test'
+    const session = await openLink(proxy, host, await linkToken(key, host))
+    const frame = {
+      'sec-fetch-site': 'cross-site',
+      'sec-fetch-mode': 'navigate',
+      'sec-fetch-dest': 'iframe',
+    }
+    expect((await visit(proxy, host, '/', { ...session, ...frame })).status).toBe(status)
+  },
+)
+
 test('share links: a link never gives less access than no link', async () => {
   const host = 'app.test'
   const passwords = { allow: ['token', 'basic'], users_file: settingsFile(HTPASSWD.bob) }
