@@ -57,8 +57,9 @@ export async function signRelease(
 }
 
 /**
- * Returns the first unexpired manifest of `version` that one of the keys signed. Otherwise rejects
- * with the code `expired` or `signature`. The message contains no unsigned input but the version.
+ * Returns an unexpired manifest of `version` that one of the keys signed, preferably one that
+ * rotates keys. Otherwise rejects with the code `expired` or `signature`. The message contains no
+ * unsigned input but the version.
  */
 export async function verifyRelease(
   { version, signatures }: { readonly version: string; readonly signatures: readonly string[] },
@@ -71,7 +72,9 @@ export async function verifyRelease(
     if (manifest?.version === version && (await isSignedByAny(signature, keys)))
       manifests.push(manifest)
   }
-  const validManifest = manifests.find(({ exp }) => exp * 1_000 > nowMs)
+  const unexpired = manifests.filter(({ exp }) => exp * 1_000 > nowMs)
+  const validManifest =
+    unexpired.find((manifest) => manifest.pin_keys !== undefined) ?? unexpired[0]
   if (validManifest !== undefined) return validManifest
   if (manifests.length === 0) {
     const fingerprints = keys.map(({ fingerprint }) => formatKeyFingerprint(fingerprint)).join(', ')

@@ -171,7 +171,9 @@ async function serve<Root extends Section, Config extends { readonly log: LogCon
   onSighup(() => void reloader.reload({ signal: 'SIGHUP' }))
   if (options.context.env['NOTIFY_SOCKET'] !== undefined) {
     const { notifySystemd } = await import('./notify-systemd.ts')
-    void notifySystemd(() => formatStatus(program), log.logger)
+    const isAgent = 'connect' in options.config
+    const isPending = (): boolean => !reloader.lastReloadSucceeded || reloader.needsRestart
+    void notifySystemd(() => formatStatus(program, isAgent && isPending()), log.logger)
   }
   void showSummary(program, options.context)
   // An agent whose reload was refused may have no socket left, but must wait for the next reload.

@@ -2,7 +2,8 @@
 export const READY_STATUS = 'ready'
 const REFUSED_STATUS = 'refused'
 const DISCONNECTED_STATUS = 'not connected'
-/** A status has up to two clauses, and systemd ignores a notification of more than 4 KiB. */
+const PENDING_SUFFIX = '; configuration not applied'
+/** A status has up to two lists, and systemd ignores a notification of more than 4 KiB. */
 const CLAUSE_LENGTH_MAX = 2_000
 
 export type Endpoints = readonly string[] | 'all'
@@ -19,7 +20,16 @@ export interface ProgramStatus {
  * Returns `ready`, `not connected` or `refused`. A state that applies to only some endpoints lists
  * them: `refused a; not connected a b`. The updaters of earlier releases parse this text.
  */
-export function formatStatus(status: ProgramStatus): string {
+export function formatStatus(status: ProgramStatus, isConfigPending = false): string {
+  return formatReadiness(status) + (isConfigPending ? PENDING_SUFFIX : '')
+}
+
+/** Whether the agent's configuration files are invalid, or have changes that need a restart. */
+export function hasPendingConfig(status: string): boolean {
+  return status.endsWith(PENDING_SUFFIX)
+}
+
+function formatReadiness(status: ProgramStatus): string {
   const { isReady = true, refusedEndpoints = [], disconnectedEndpoints = 'all' } = status
   if (isReady) return READY_STATUS
   if (refusedEndpoints === 'all') return REFUSED_STATUS
@@ -47,7 +57,7 @@ export function isRefusedStatus(status: string, endpointId = ''): boolean {
 
 /** Returns the endpoints that have no tunnel, URL-encoded. */
 export function parseDisconnected(status: string): Endpoints {
-  if (status === READY_STATUS) return []
+  if (status.replace(PENDING_SUFFIX, '') === READY_STATUS) return []
   // Earlier releases list only the refused endpoints.
   const endpoints = parseClause(DISCONNECTED_STATUS, status) ?? parseClause(REFUSED_STATUS, status)
   return endpoints === undefined || endpoints.length === 0 ? 'all' : endpoints

@@ -193,6 +193,44 @@ describe.concurrent('agent updates', () => {
     expect(await device.untilRunning(status)).toBe(NEW_VERSION)
   })
 
+  test('a connected agent is not restarted on a configuration that it has not applied', async () => {
+    const device = await fleet.addDevice('edited')
+    const yaml = `listeners: [{ endpoint_id: app-4, addr: "${fleet.web}" }]\n`
+    device.save(join('/root', 'app/app.yaml'), yaml)
+    const listener = '--config.path app/app.yaml --connect.token-file token'
+    await device.install(undefined, { listener })
+    const showPid = 'systemctl show -p MainPID piko-agent@app'
+    const pid = await device.must(showPid)
+    const expectSkipped = async () => {
+      expect(await device.update()).toContain('awaits a restart')
+      expect(device.readStatus().failure.reason).toBe('config')
+      expect(await device.must(showPid)).toBe(pid)
+    }
+    for (const edit of ['typo: 1', 'connect: { tenant_id: other }']) {
+      device.save(join('/root', 'app/app.yaml'), yaml + edit)
+      await device.untilRunning('ready; configuration not applied')
+      await expectSkipped()
+      device.save(join('/root', 'app/app.yaml'), yaml)
+      await device.untilRunning()
+    }
+    await device.must('mv app mounted; cp -a mounted app')
+    await expectSkipped()
+    await device.must('rm -r app; mv mounted app')
+    await device.expectUpdate(NEW_VERSION)
+  })
+
+  test('an agent without a tunnel gets its update at the second check', async () => {
+    const device = await fleet.addDevice('deferred')
+    await device.install()
+    device.setFault(NEVER_CONNECT, VERSION)
+    await device.must('systemctl restart piko-agent@app; mv /etc/hosts hosts')
+    await device.update()
+    expect(device.readStatus().check_error).toContain('cannot check')
+    await device.must('mv hosts /etc')
+    expect(await device.update()).toContain('waits until the next check')
+    await device.expectUpdate(NEW_VERSION)
+  })
+
   test('a full disk leaves the agent connected, before and during the trial', async () => {
     const device = await fleet.addDevice('full')
     await device.must(`mount -t tmpfs -o size=64m tmpfs /mnt
@@ -257,6 +295,12 @@ describe.concurrent('agent updates', () => {
     expect(await device.must('piko key fingerprint next.pub')).toContain(
       device.readStatus().keys.join(),
     )
+    const rotatedKeys = device.readStatus().keys
+    expect(await device.install('--update-key other.pub 2>&1')).toContain('a release retired')
+    expect(device.readStatus().keys).toEqual(rotatedKeys)
+    await device.install('--update-key none')
+    await device.install('--update-key other.pub')
+    expect(device.readStatus().keys).toEqual(keys)
   })
 
   test('a modified file never runs, and is not downloaded forever', async () => {

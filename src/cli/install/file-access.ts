@@ -64,6 +64,13 @@ const STATE_FILE_PATTERN = /^(records\.(json|log)|members\.json|usage|agent\.key
  */
 const SHARED_DIRECTORIES = /^(\/[^/]*|\/home\/[^/]+|\/var\/(tmp|lib)|\/usr\/local(\/etc)?)$/
 
+/** Match directories whose content root runs or trusts, and which may be empty. */
+const SYSTEM_DIRECTORIES = [
+  /^(\/usr(\/local)?)?\/(s?bin|lib(64)?)$/,
+  /^(\/etc|\/run|(\/usr(\/local)?)?\/lib)\/(systemd|cron\.\w+|(?!piko)[^/]+\.d)(\/|$)/,
+  /^\/usr\/local\/lib\/piko($|\/piko-)|^\/var\/lib\/piko-update-/,
+]
+
 /** Whether ProtectHome or PrivateTmp hides a path from the service. */
 function isHiddenBySandbox(path: string): boolean {
   return /^\/(root|home|run\/user|tmp|var\/tmp)(\/|$)/.test(path)
@@ -264,6 +271,8 @@ export function lookUpId(name: string, file: string, machine: Machine): number {
 }
 
 function checkStateDir(state: string, config: string | undefined, machine: Machine): void {
+  if (SYSTEM_DIRECTORIES.some((pattern) => pattern.test(state)))
+    throw new UsageError(`state_dir ${state} is a system directory; use a dedicated directory`)
   const names = machine.list(state).filter((name) => name !== 'lost+found')
   const isDedicated =
     (names.length === 0 || names.some((name) => STATE_FILE_PATTERN.test(name))) &&

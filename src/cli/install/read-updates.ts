@@ -4,6 +4,7 @@ import { parseFlags } from '../../config/read/flags.ts'
 import { configFlags, loadArguments } from '../../config/read/load-config.ts'
 import { LINUX_NODE } from '../../std/linux-node.ts'
 import { toError } from '../../std/errors.ts'
+import { VERSION } from '../../std/version.ts'
 import { UsageError } from '../usage.ts'
 import { readAgentConnection } from './agent-connection.ts'
 import { getSlots } from './installation.ts'
@@ -11,42 +12,70 @@ import { selectFlags } from './listener-files.ts'
 import type { Machine } from './machine.ts'
 import { AGENT_SCHEMAS, type InstallInvocation } from './read-service.ts'
 import type { Service } from './service-plan.ts'
-import { getNonServiceWriters, isTrustedPath, readSmallFile } from './trusted-files.ts'
+import {
+  findReplaceableDirectory,
+  getNonServiceWriters,
+  isTrustedPath,
+  readSmallFile,
+} from './trusted-files.ts'
+import { LIB_DIR } from './unit-file.ts'
 import { updateFlags } from './update-flags.ts'
-import { readUpdateSettings, type UpdateSettings } from './update-settings.ts'
+import { listFingerprints, readUpdateSettings } from './update-settings.ts'
 
 /** Matches the body of a PEM public key. */
 const BASE64_KEY = /^M[A-Za-z\d+/\s]{56,}={0,2}$/
+
+const RETIRED_KEY_NOTE =
+  '--update-key has a key that a release retired, so the current keys stay pinned; to pin it ' +
+  'again, first install with --update-key none'
 
 /** Returns a service's installed update settings, with the changes in the install flags. */
 export function readUpdates(
   service: Service,
   { argv, env }: Pick<InstallInvocation, 'argv' | 'env'>,
   machine: Machine,
-): UpdateSettings | undefined {
+): Pick<Service, 'updates' | 'notes'> | undefined {
   if (service.names.program !== 'agent') return undefined
   const commandLine = parseFlags([updateFlags, ...AGENT_SCHEMAS.values(), configFlags], argv)
   const givenFlags = selectFlags(commandLine, updateFlags)
   const { updateKey } = loadArguments(updateFlags, givenFlags).config
   if (updateKey === 'none') return undefined
   const installed = readUpdateSettings(getSlots(service.names, machine).previous, machine)
-  const keys = updateKey === '' ? installed?.keys : readKeys(updateKey, machine)
+  const givenKeys = updateKey === '' ? undefined : readKeys(updateKey, machine)
+  const retiredKeys = installed?.retired_keys ?? []
+  const isRetired =
+    givenKeys !== undefined &&
+    listFingerprints({ keys: givenKeys }).some((key) => retiredKeys.includes(key))
+  const keys = givenKeys === undefined || isRetired ? installed?.keys : givenKeys
   if (keys === undefined) {
     if (givenFlags.length === 0) return undefined
     throw new UsageError('--update-group and --update-interval require --update-key')
   }
+  checkProgramDirectory(machine)
   const keptFlags = installed
     ? [`--update-group=${installed.group}`, `--update-interval=${installed.interval_s}s`]
     : []
   const { config } = loadArguments(updateFlags, [...keptFlags, ...givenFlags])
   const hasPinnedNode = process.versions.node === LINUX_NODE.version
-  return {
+  const updates = {
+    version: VERSION,
     keys,
+    retired_keys: retiredKeys,
     group: config.updateGroup,
     interval_s: Math.ceil(config.updateIntervalMs / 1_000),
     node_mirror: (hasPinnedNode && env['PIKO_NODE_MIRROR']) || installed?.node_mirror,
     files: copyConnectionFiles(service, machine),
   }
+  return { updates, notes: [...service.notes, ...(isRetired ? [RETIRED_KEY_NOTE] : [])] }
+}
+
+function checkProgramDirectory(machine: Machine): void {
+  const path = findReplaceableDirectory(LIB_DIR, machine)
+  if (path === undefined) return
+  throw new UsageError(
+    `updates run ${LIB_DIR} as root, but other users can write to ${path}; run ` +
+      `"chown root" and "chmod go-w" on that directory, or use --update-key none`,
+  )
 }
 
 function readKeys(value: string, machine: Machine): string {
@@ -77,7 +106,12 @@ function copyConnectionFiles(
   const files: Record<string, string> = {}
   readAgentConnection({ argv: argv.slice(1), env: Object.fromEntries(variables), cwd }, (path) => {
     if (dirname(path) === privateDir) return String(privateFiles.get(basename(path)))
-    return (files[path] = readSmallFile(path))
+    if (isTrustedPath(path, getNonServiceWriters(machine)))
+      return (files[path] = readSmallFile(path))
+    throw new UsageError(
+      `updates need ${path}, but it is missing or a Piko service could replace it; use a file ` +
+        'and a directory that only you can write',
+    )
   })
   return files
 }

@@ -26,7 +26,7 @@ export async function runInstall(
 ): Promise<number> {
   const service = {
     ...requestedService,
-    updates: readUpdates(requestedService, { argv, env: context.env }, machine),
+    ...readUpdates(requestedService, { argv, env: context.env }, machine),
   }
   const plan = planInstall(service, getProgramFiles(), machine)
   // The detached process plans again, once no other installation can change the machine.

@@ -307,6 +307,7 @@ describe.skipIf(process.platform === 'win32')('piko install --dry-run', () => {
     [[...HTTP, '--update-group=canary'], 'require --update-key'],
     [[...HTTP, '--update-group=A&b'], 'lowercase letters'],
     [[...HTTP, '--update-key=missing.pub'], 'neither a file nor a public key'],
+    [['server', '--state-dir=/usr/local/sbin'], 'is a system directory'],
     [['agent', 'tcp', 'a'], '<addr> is missing'],
     [['agent', 'http', 'a', 'no address'], 'is not a valid address'],
     [['agent', 'http', '../a', '1'], 'set --name'],

@@ -12,8 +12,8 @@ import {
   parseDisconnected,
   READY_STATUS,
 } from '../service-status.ts'
-import type { Step } from './machine.ts'
-import { SYSTEM_PATH } from './unit-file.ts'
+import { LOCAL_MACHINE as machine, type Step } from './machine.ts'
+import { ROOT_PATH, UNIT_DIR } from './unit-file.ts'
 
 /**
  * How long to wait for a newly started agent to open a tunnel before reporting that it needs
@@ -26,6 +26,8 @@ export const RECONNECT_TIMEOUT_MS = 60_000
 const SETTLE_MS = 2_000
 /** How long a refusal must last. One node may refuse a token that it has not yet learned of. */
 const REFUSED_MS = 3_000
+/** How long an agent's restart may take, in addition to its stop timeout. */
+const RESTART_TIMEOUT_MS = 15 * 60_000
 const POLL_MS = 200
 const RUNNING_STATES = /^(running|reload)/
 const LOG_TAIL_LINES = 20
@@ -49,7 +51,7 @@ export function checkSystemd(): void {
         'Windows',
     )
   }
-  process.env['PATH'] = [SYSTEM_PATH, process.env['PATH']].filter(Boolean).join(':')
+  process.env['PATH'] = [ROOT_PATH, process.env['PATH']].filter(Boolean).join(':')
   checkSystemdVersion(runCommand(['systemctl', '--version']))
   if (process.getuid?.() === 0) return
   throw new Error(
@@ -93,10 +95,15 @@ export function getUnitState(unit: string): Readonly<Record<string, string | und
   const showCommand = [
     'systemctl',
     'show',
-    '--property=Type,SubState,StatusText,InvocationID,Environment',
+    '--property=Type,SubState,StatusText,InvocationID,MainPID,Environment',
     unit,
   ]
-  const pairs = [...runCommand(showCommand).matchAll(/^(\w+)=(.*)$/gm)]
+  return parseProperties(runCommand(showCommand))
+}
+
+/** Only \n ends a line. A service chooses its StatusText, which can contain U+2028. */
+export function parseProperties(text: string): Readonly<Record<string, string | undefined>> {
+  const pairs = [...text.matchAll(/(?<=^|\n)(\w+)=([^\n]*)/g)]
   return Object.fromEntries(pairs.map(([, name = '', value]) => [name, value]))
 }
 
@@ -131,10 +138,18 @@ export interface RestartOptions {
   readonly optionalEndpoints?: Endpoints
 }
 
-/** Restarts a unit. Stopping and starting are limited only by systemd's own timeouts. */
+/** An agent could extend systemd's own timeouts forever, while the installer holds its lock. */
+function getRestartTimeoutMs(unit: string): number | undefined {
+  if (!unit.startsWith('piko-agent@')) return undefined
+  const unitText = String(machine.read(`${UNIT_DIR}/${unit}`))
+  return RESTART_TIMEOUT_MS + 1_000 * Number(/^TimeoutStopSec=(\d+)s$/m.exec(unitText)?.[1] ?? 0)
+}
+
+/** Restarts a unit, and watches how it starts. */
 export async function restartUnit(unit: string, options: RestartOptions): Promise<StartOutcome> {
   const { settleMs = SETTLE_MS, endpointId, ignoresRefusal, optionalEndpoints = 'all' } = options
-  if (spawnSync('systemctl', ['restart', unit]).status !== 0) return 'failed'
+  const timeout = getRestartTimeoutMs(unit)
+  if (spawnSync('systemctl', ['restart', unit], { timeout }).status !== 0) return 'failed'
   const invocationId = getUnitState(unit)['InvocationID']
   const startMs = performance.now()
   let [refusedMs, lastUnreadyMs, lastDisconnectedMs] = [0, 0, 0]

@@ -4,7 +4,7 @@ import { commandStep, fileStep, LOCAL_MACHINE as machine } from './machine.ts'
 import { LOCK_PATH } from './run-detached.ts'
 import type { ServiceNames } from './service-names.ts'
 import { applySteps, waitForTunnels } from './systemd.ts'
-import { TRIAL_UNIT_DIR, UNIT_DIR } from './unit-file.ts'
+import { ROOT_PATH, TRIAL_UNIT_DIR, UNIT_DIR } from './unit-file.ts'
 
 /**
  * Makes sure that an agent returns to its committed unit if this process dies during a trial. A
@@ -21,10 +21,15 @@ export function startTrialGuard(names: ServiceNames): void {
 grep -qF ${programDir}/ ${UNIT_DIR}/${unit}
 [ $? != 1 ] || rm -rf ${programDir} ${privateDir}
 systemctl daemon-reload
-systemctl restart ${unit}
+timeout 5m systemctl restart ${unit}
 rm ${path}
 `
-  const flags = ['--quiet', '--collect', `--description=Guard for the upgrade of ${unit}`]
+  const flags = [
+    '--quiet',
+    '--collect',
+    `--setenv=PATH=${ROOT_PATH}`,
+    `--description=Guard for the upgrade of ${unit}`,
+  ]
   const command = ['flock', LOCK_PATH, 'sh', '-c', `[ ! -e ${path} ] || sh ${path}`]
   applySteps([commandStep('systemd-run', ...flags, ...command), fileStep(path, script)])
 }

@@ -7,7 +7,7 @@ import {
   readFileSync,
   readlinkSync,
 } from 'node:fs'
-import { isAbsolute, join } from 'node:path'
+import { dirname, isAbsolute, join } from 'node:path'
 import type { Machine } from './machine.ts'
 
 const FILE_BYTES_MAX = 16 * 2 ** 20
@@ -60,6 +60,31 @@ export function isTrustedPath(path: string, writers: Writers): boolean {
     directory = entry
   }
   return true
+}
+
+/** Returns the directory, or an ancestor, that a user other than root can write to. */
+export function findReplaceableDirectory(path: string, machine: Machine): string | undefined {
+  if (path === '/') return undefined
+  const { uid = 0, gid = 0, mode = 0 } = machine.stat(path) ?? {}
+  const mask = gid === 0 || isEmptyGroup(gid, machine) ? 0o002 : 0o022
+  if (uid !== 0 || (mode & mask) !== 0) return path
+  return [...new Set([dirname(path), dirname(machine.realPath(path))])]
+    .map((parent) => findReplaceableDirectory(parent, machine))
+    .find((found) => found !== undefined)
+}
+
+/** Whether a local group has no member but root, like Debian's staff, which may own /usr/local. */
+function isEmptyGroup(gid: number, machine: Machine): boolean {
+  const readRows = (file: string): string[][] =>
+    String(machine.read(file) ?? '')
+      .split('\n')
+      .map((line) => line.split(':'))
+  const groups = readRows('/etc/group').filter((row) => row[2] === String(gid))
+  return (
+    groups.length > 0 &&
+    groups.every((row) => row[3] === '' || row[3] === 'root') &&
+    !readRows('/etc/passwd').some((row) => row[3] === String(gid) && row[2] !== '0')
+  )
 }
 
 /** Reads a regular file of limited size. Never waits for a pipe. */

@@ -34,7 +34,9 @@ export interface UnitOptions {
   readonly socketUnits?: readonly string[]
 }
 
-export const SYSTEM_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin'
+/** The PATH of commands that run as root. Other users can often write to /usr/local. */
+export const ROOT_PATH = '/usr/sbin:/usr/bin:/sbin:/bin'
+const SYSTEM_PATH = `/usr/local/sbin:/usr/local/bin:${ROOT_PATH}`
 
 /** Extra time after the grace period for the program to save its state and exit. */
 const STOP_TIMEOUT_MARGIN_S = 10

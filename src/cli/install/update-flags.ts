@@ -22,6 +22,6 @@ export const updateFlags = section({
     default: '6h',
     min: '1m',
     max: '30d',
-    help: 'Time between checks for an update. A random delay adds up to a sixth.',
+    help: 'Time between checks for an update. A random delay adds up to 10 minutes.',
   }),
 })

@@ -5,7 +5,7 @@ import { getSlots, type Slot } from './installation.ts'
 import { commandStep, fileStep, type Machine, type Step } from './machine.ts'
 import { ARGUMENTS_VARIABLE, LOCK_PATH } from './run-detached.ts'
 import { getInstanceName, type ServiceNames } from './service-names.ts'
-import { INSTALL_MARKER, quoteExecArgument, SYSTEM_PATH, UNIT_DIR } from './unit-file.ts'
+import { INSTALL_MARKER, quoteExecArgument, ROOT_PATH, UNIT_DIR } from './unit-file.ts'
 import { UPDATE_SETTINGS_FILE, type UpdateSettings } from './update-settings.ts'
 import {
   buildUpdateStatus,
@@ -14,6 +14,9 @@ import {
   readUpdateState,
   RESERVE_BYTES,
 } from './update-state.ts'
+
+/** The delay also applies after a boot, and some devices are powered only briefly. */
+const RANDOM_DELAY_S_MAX = 600
 
 /** Returns the directive that tells an agent where its update status is. */
 export function getStatusDirective(names: ServiceNames): string {
@@ -74,7 +77,7 @@ function formatService(names: ServiceNames, machine: Machine): string {
     `slot=${b}`,
     `grep -qF ${a}/ ${UNIT_DIR}/${names.unit} && slot=${a}`,
     `[ -e $slot/${UPDATE_SETTINGS_FILE} ] || exit 0`,
-    `export PATH=$slot:${SYSTEM_PATH}`,
+    `export PATH=$slot:${ROOT_PATH}`,
     `exec $slot/piko upgrade --name=${getInstanceName(names)} --automatic`,
   ].join('; ')
   return `${INSTALL_MARKER}
@@ -87,10 +90,24 @@ Type=oneshot
 # Takes the installer's lock, and runs the agent's committed program, never one that is on trial.
 ExecStart=/usr/bin/env flock ${LOCK_PATH} sh -c ${quoteExecArgument(script)}
 Environment=${ARGUMENTS_VARIABLE}=[]
+Environment=PATH=${ROOT_PATH}
 SyslogIdentifier=piko-update
 TimeoutStartSec=2h
 # Other users could hold the lock if they could open its file.
 UMask=0077
+# These limit accidents. They cannot confine a process that writes units.
+NoNewPrivileges=yes
+ProtectSystem=yes
+ProtectHome=read-only
+ReadWritePaths=/usr/local /var/lib
+PrivateDevices=yes
+ProtectKernelTunables=yes
+ProtectKernelModules=yes
+ProtectControlGroups=yes
+RestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX AF_NETLINK
+RestrictNamespaces=yes
+RestrictRealtime=yes
+LockPersonality=yes
 `
 }
 
@@ -102,7 +119,7 @@ Description=Update checks of ${description}
 [Timer]
 OnBootSec=1min
 OnUnitInactiveSec=${settings.interval_s}s
-RandomizedDelaySec=${Math.ceil(settings.interval_s / 6)}s
+RandomizedDelaySec=${Math.min(Math.ceil(settings.interval_s / 6), RANDOM_DELAY_S_MAX)}s
 AccuracySec=1s
 
 [Install]

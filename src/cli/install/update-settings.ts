@@ -8,9 +8,15 @@ import type { Machine } from './machine.ts'
 /** Is in a slot's program directory, so the commit switches the program and its keys together. */
 export const UPDATE_SETTINGS_FILE = 'updates.json'
 
+const RETIRED_KEYS_MAX = 256
+
 export interface UpdateSettings {
+  /** The version of the slot's program, below which nothing is installed. */
+  readonly version: string
   /** The pinned public keys, in PEM. */
   readonly keys: string
+  /** The fingerprints of the keys that releases have unpinned. */
+  readonly retired_keys: readonly unknown[]
   readonly group: string
   readonly interval_s: number
   /** The npm registry from which install.sh downloaded the agent's Node.js, if it did. */
@@ -20,7 +26,9 @@ export interface UpdateSettings {
 }
 
 const settingsShape = shapeValidator({
+  version: 'text',
   keys: 'text',
+  retired_keys: 'list',
   group: 'text',
   interval_s: 'integer',
   node_mirror: 'text?',
@@ -41,8 +49,17 @@ export function readUpdateSettings(
   throw new Error(`${path} is damaged; delete it, and install the agent again with --update-key`)
 }
 
-export function listFingerprints({ keys }: UpdateSettings): string[] {
+export function listFingerprints({ keys }: Pick<UpdateSettings, 'keys'>): string[] {
   return parseUpdateKeys(keys).map(({ fingerprint }) => formatKeyFingerprint(fingerprint))
+}
+
+/** Pins the keys of a release, and remembers the ones that it drops. */
+export function rotateKeys(settings: UpdateSettings, keys: string): UpdateSettings {
+  const pinned = new Set<unknown>(listFingerprints({ keys }))
+  const retired = [...settings.retired_keys, ...listFingerprints(settings)].filter(
+    (key) => !pinned.has(key),
+  )
+  return { ...settings, keys, retired_keys: retired.slice(-RETIRED_KEYS_MAX) }
 }
 
 export function describeUpdates(settings: UpdateSettings): string {

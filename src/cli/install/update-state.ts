@@ -15,6 +15,10 @@ export const RESERVE_BYTES = 65_536
 /** What the updater remembers between runs. It shares a file with the agent's UpdateStatus. */
 export interface UpdateState {
   readonly failure?: UpdateFailure | undefined
+  /** Why the last check got no offer. */
+  readonly check_error?: string
+  /** The version that has already waited one check for the agent to connect. */
+  readonly deferred?: string | undefined
   /** How many of its tries the offer with this version and attempt has used. */
   readonly tries?:
     | { readonly version: string; readonly attempt: number; readonly count: number }
@@ -47,7 +51,7 @@ export function buildUpdateStatus(
   return { group: settings.group, bucket, keys: listFingerprints(settings) }
 }
 
-const stateShape = shapeValidator({ failure: 'object?', tries: 'object?' })
+const stateShape = shapeValidator({ failure: 'object?', tries: 'object?', deferred: 'text?' })
 const failureShape = shapeValidator({
   version: 'text',
   attempt: 'integer',
@@ -67,6 +71,7 @@ export function readUpdateState(
     entry && isNewerVersion(entry.version, installedVersion) ? entry : undefined
   return {
     failure: ifNewer(failureShape(state?.failure)),
+    deferred: state?.deferred,
     tries: ifNewer(triesShape(state?.tries)),
   }
 }

@@ -86,6 +86,13 @@ test('a signature expires, and a later one replaces it', async () => {
   expect((await verify([signature, await sign('a', '--ttl=60d')], later)).version).toBe('1.2.3')
 })
 
+test('a signature that rotates keys wins in any order', async () => {
+  const { path, read, sign, verify } = await setUp()
+  const signatures = [await sign('a'), await sign('a', '--pin-keys', path('b.pub'))]
+  for (const order of [signatures, signatures.toReversed()])
+    expect((await verify(order)).pin_keys).toBe(read('b.pub'))
+})
+
 test('--pin-keys adds public keys to the manifest, and refuses a private key', async () => {
   const { path, read, trySign, sign, verify } = await setUp()
   expect((await verify([await sign('a', '--pin-keys', path('b.pub'))])).pin_keys).toBe(

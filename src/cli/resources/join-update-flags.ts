@@ -5,7 +5,8 @@ import { UsageError } from '../usage.ts'
 
 /**
  * Returns the flags that enable updates in a printed install command. The keys come from the
- * operator's own file, because a node that could choose them could run code on the device.
+ * operator's own file, never from a node. The install script still comes from a node, which the
+ * device therefore trusts while that script runs.
  */
 export async function buildUpdateFlags(
   flags: Readonly<Record<'for' | 'updateKey' | 'updateGroup', string>>,

@@ -71,7 +71,7 @@ export const COMMANDS: readonly Command[] = [
   customCommand({
     ...GROUP_ARGUMENT,
     name: 'rollout get',
-    summary: "Show a rollout's devices by version, and its failures",
+    summary: "Show a rollout's devices by version and key, and its failures",
     routes: ['GET /rollouts/{group}'],
     run: printRollout,
   }),

@@ -12,12 +12,19 @@ const SPARE_BYTES = 16 * MIB
 /** Throws unless there is room for a download, and for a second program of the installed size. */
 export function checkSpace({ names, previous }: UpgradeTarget, downloadBytes = 0): void {
   const programBytes = statSync(join(previous.programDir, 'piko')).size
-  const needs = [
+  checkNeeds([
     [getUpdatePaths(names).directory, downloadBytes],
     [LIB_DIR, programBytes],
     [UNIT_DIR, 0],
-  ] as const
-  for (const [path, bytes] of needs) {
+  ])
+}
+
+/** Throws unless each file system has room for the sum of what its directories need. */
+export function checkNeeds(needs: readonly (readonly [path: string, bytes: number])[]): void {
+  for (const [path] of needs) {
+    const bytes = needs
+      .filter(([other]) => statSync(other).dev === statSync(path).dev)
+      .reduce((sum, [, size]) => sum + size, 0)
     const { bavail, bsize } = statfsSync(path)
     if (bavail * bsize >= bytes + SPARE_BYTES) continue
     const neededMib = Math.ceil((bytes + SPARE_BYTES) / MIB)

@@ -26,7 +26,7 @@ interface RemoteFile {
   readonly urlPath: string
   /** The SHA-256 or SHA-512, in hex. */
   readonly digest: string
-  /** Unknown without a signature. */
+  /** The most bytes to accept. Unknown without a signature. */
   readonly size?: number
 }
 

@@ -1,4 +1,5 @@
 import { spawnSync } from 'node:child_process'
+import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { DOWNLOAD_PATH } from '../../net/http/port-routes.ts'
 import type { CommandContext } from '../command.ts'
@@ -6,9 +7,10 @@ import { readVersion } from '../install/describe-upgrade.ts'
 import { LOCAL_MACHINE as machine } from '../install/machine.ts'
 import { runTrial, type TrialResult } from '../install/run-trial.ts'
 import { getInstanceName } from '../install/service-names.ts'
-import { applySteps, RECONNECT_TIMEOUT_MS, waitForTunnels } from '../install/systemd.ts'
-import { SYSTEM_PATH } from '../install/unit-file.ts'
+import { applySteps, RECONNECT_TIMEOUT_MS } from '../install/systemd.ts'
+import { ROOT_PATH } from '../install/unit-file.ts'
 import { getUpdatePaths } from '../install/update-state.ts'
+import type { Endpoints } from '../service-status.ts'
 import { checkSpace } from './check-space.ts'
 import { downloadFile } from './download-file.ts'
 import { type Release, selectRelease } from './select-release.ts'
@@ -28,12 +30,14 @@ export async function stageRelease(
 ): Promise<UpgradePlan> {
   const { names, client, next } = target
   const { file, version } = release
-  checkSpace(target, file.size)
+  const directory = join(getUpdatePaths(names).downloads, 'piko')
+  const partial = statSync(join(directory, file.sha256), { throwIfNoEntry: false })
+  checkSpace(target, Math.max(0, (file.size ?? 0) - (partial?.size ?? 0)))
   const urlPath = `${DOWNLOAD_PATH}${file.name}?sha256=${file.sha256}`
   const path = await downloadFile({
     client,
     file: { ...file, urlPath, digest: file.sha256 },
-    directory: join(getUpdatePaths(names).downloads, 'piko'),
+    directory,
   })
   const plan = planUpgrade(target, { ...release, path }, machine)
   checkSpace(target)
@@ -69,7 +73,7 @@ async function checkUpdater(target: UpgradeTarget): Promise<void> {
       ['upgrade', ...flags],
       {
         cwd: '/',
-        env: { ...process.env, PATH: `${next.programDir}:${SYSTEM_PATH}` },
+        env: { ...process.env, PATH: `${next.programDir}:${ROOT_PATH}` },
         encoding: 'utf8',
         timeout: SELF_CHECK_TIMEOUT_MS,
         killSignal: 'SIGKILL',
@@ -87,11 +91,13 @@ async function checkUpdater(target: UpgradeTarget): Promise<void> {
 /** Restarts the agent from the staged slot. Rejects after a rollback. */
 export async function activateRelease(
   target: UpgradeTarget,
-  plan: UpgradePlan,
+  {
+    plan,
+    optionalEndpoints,
+  }: { readonly plan: UpgradePlan; readonly optionalEndpoints: Endpoints },
   context: CommandContext,
 ): Promise<TrialResult> {
   const { names } = target
-  const optionalEndpoints = await waitForTunnels(names.unit)
   const restart = { optionalEndpoints, ignoresRefusal: optionalEndpoints === 'all' }
   const result = await runTrial({ names, plan, restart }, context)
   if (result.isCommitted) return result

@@ -12,7 +12,7 @@ import { planSharedUpgrade } from '../install/program-plan.ts'
 import { JOURNAL_TAG, withJournal } from '../install/run-detached.ts'
 import { STATUS_TEXTS } from '../install/run-trial.ts'
 import type { ServiceNames } from '../install/service-names.ts'
-import { applySteps, getUnitState } from '../install/systemd.ts'
+import { applySteps, getUnitState, waitForTunnels } from '../install/systemd.ts'
 import { recoverTrial } from '../install/trial-guard.ts'
 import { PROGRAM_PATH } from '../install/unit-file.ts'
 import { readUpdateSettings } from '../install/update-settings.ts'
@@ -24,9 +24,16 @@ import {
   writeUpdateState,
 } from '../install/update-state.ts'
 import { UsageError } from '../usage.ts'
+import { checkRestart } from './check-restart.ts'
 import { activateRelease, stageRelease } from './install-release.ts'
 import { countTries, type Decision, decideUpgrade, selectRelease } from './select-release.ts'
-import { classifyFailure, describeFailure, TRIES_BY_REASON, TRIES_MAX } from './upgrade-error.ts'
+import {
+  classifyFailure,
+  countUsedTries,
+  describeFailure,
+  TRIES_BY_REASON,
+  TRIES_MAX,
+} from './upgrade-error.ts'
 import { planSlotCleanup } from './upgrade-plan.ts'
 import { loadUpgradeTarget, type UpgradeTarget } from './upgrade-target.ts'
 
@@ -46,10 +53,14 @@ export async function runUpgrade(
   context: CommandContext,
 ): Promise<number> {
   if (!isCheck) await recoverTrial(names.unit)
-  const target = loadUpgradeTarget(names)
+  const target = isCheck
+    ? loadUpgradeTarget(names)
+    : await recordCheck(names, () => loadUpgradeTarget(names))
   if (isAutomatic && target.settings === undefined)
     throw new UsageError(`${names.unit} has no automatic updates; install it with --update-key`)
   const output = isCheck || isAutomatic ? context : withJournal(context)
+  for (const path of target.copiedPaths)
+    output.warn(`note: using a stored copy of ${path}; "piko install agent" renews it\n`)
   const upgrade = new Upgrade(target, isAutomatic, output)
   try {
     return await (isCheck ? upgrade.check() : upgrade.run())
@@ -57,6 +68,27 @@ export async function runUpgrade(
     output.warn(`piko: ${escapeControls(describeError(error))}\n`)
     return ExitCode.failure
   }
+}
+
+/** Runs a step that precedes any offer, and notes its failure in the status file. */
+async function recordCheck<Result>(
+  names: ServiceNames,
+  step: () => Result | Promise<Result>,
+): Promise<Result> {
+  try {
+    return await step()
+  } catch (error) {
+    const state = readUpdateState(names, '0.0.0', machine)
+    saveState(names, { ...state, check_error: describeFailure(error).message })
+    throw error
+  }
+}
+
+/** Publishes the state, with the keys of the slot that is committed now. */
+function saveState(names: ServiceNames, state: UpdateState): void {
+  const settings = readUpdateSettings(getSlots(names, machine).previous, machine)
+  if (settings === undefined) return
+  writeUpdateState(names, { ...buildUpdateStatus(names, settings, machine), ...state }, machine)
 }
 
 /**
@@ -70,6 +102,7 @@ class Upgrade {
   private readonly context: CommandContext
   /** The state before this run. */
   private readonly state: UpdateState
+  private hasRestarted = false
 
   constructor(target: UpgradeTarget, isAutomatic: boolean, context: CommandContext) {
     this.target = target
@@ -89,8 +122,8 @@ class Upgrade {
     const { names, version } = this.target
     this.cleanUp(version)
     applySteps([commandStep('mkdir', '-p', getUpdatePaths(names).directory)])
-    this.save(this.state)
-    const { offer, decision, summary } = await this.fetchDecision()
+    saveState(names, this.state)
+    const { offer, decision, summary } = await recordCheck(names, async () => this.fetchDecision())
     this.context.print(summary)
     if (decision !== 'upgrade') {
       if (decision === 'current') this.removeDownloads()
@@ -137,19 +170,32 @@ class Upgrade {
       )
     context.print(`Downloading ${release.file.name}.\n`)
     const plan = await stageRelease(target, release, context)
+    const { unit } = target.names
+    const invocationId = getUnitState(unit)['InvocationID']
+    const optionalEndpoints = await waitForTunnels(unit)
     // The operator may have paused the rollout during a long download.
     const latest = this.isAutomatic ? await this.fetchDecision() : undefined
     if (latest && (latest.decision !== 'upgrade' || latest.offer.version !== version)) {
       context.print(latest.summary)
       return target.version
     }
+    const { InvocationID, SubState } = getUnitState(unit)
+    const keepsRunning = InvocationID === invocationId && SubState === 'running'
+    if (optionalEndpoints !== 'all') checkRestart(target)
+    else if (this.isAutomatic && keepsRunning && this.state.deferred !== version) {
+      // A trial without tunnels cannot show that the new version connects.
+      saveState(target.names, { ...this.state, deferred: version })
+      context.print('The agent has no tunnel, so the update waits until the next check.\n')
+      return target.version
+    }
     // The try is counted in advance, in case the new version takes the machine down.
     const count = countTries(offer, this.state) + TRIES_BY_REASON.interrupted
-    this.save({ tries: { version, attempt, count } })
+    saveState(target.names, { tries: { version, attempt, count } })
     context.print(`Restarting ${target.names.unit}.\n`)
-    const { outcome } = await activateRelease(target, plan, context)
+    this.hasRestarted = true
+    const { outcome } = await activateRelease(target, { plan, optionalEndpoints }, context)
     this.removeDownloads()
-    this.save({})
+    saveState(target.names, {})
     context.print(`Upgraded to ${version}. The agent ${STATUS_TEXTS[outcome]}.\n`)
     return version
   }
@@ -157,10 +203,10 @@ class Upgrade {
   private recordFailure(offer: UpdateOffer, error: unknown): void {
     const { version, attempt } = offer
     const reason = classifyFailure(error)
-    const count = countTries(offer, this.state) + TRIES_BY_REASON[reason]
+    const count = countTries(offer, this.state) + countUsedTries(reason, this.hasRestarted)
     if (count >= TRIES_MAX || reason === 'disk-full') this.removeDownloads()
     applySteps(planSlotCleanup(this.target.names, machine))
-    this.save({
+    saveState(this.target.names, {
       failure: { version, attempt, ...describeFailure(error) },
       tries: { version, attempt, count },
     })
@@ -170,15 +216,7 @@ class Upgrade {
   private reportInterruptions({ version, attempt }: UpdateOffer): void {
     const message = 'the updater or the machine stopped repeatedly while the new version was tested'
     const { failure = { version, attempt, reason: 'interrupted', message }, tries } = this.state
-    this.save({ failure, tries })
-  }
-
-  /** Publishes the state, with the keys of the slot that is committed now. */
-  private save(state: UpdateState): void {
-    const { names } = this.target
-    const settings = readUpdateSettings(getSlots(names, machine).previous, machine)
-    if (settings === undefined) return
-    writeUpdateState(names, { ...buildUpdateStatus(names, settings, machine), ...state }, machine)
+    saveState(this.target.names, { failure, tries })
   }
 
   private removeDownloads(): void {

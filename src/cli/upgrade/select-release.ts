@@ -7,7 +7,7 @@ import {
 import { DOWNLOAD_PATH } from '../../net/http/port-routes.ts'
 import { isSelected, type UpdateOffer } from '../../protocol/updates.ts'
 import { isNewerVersion } from '../../auth/is-newer-version.ts'
-import type { UpdateSettings } from '../install/update-settings.ts'
+import { rotateKeys, type UpdateSettings } from '../install/update-settings.ts'
 import type { UpdateState } from '../install/update-state.ts'
 import { TRIES_MAX, UpgradeError } from './upgrade-error.ts'
 import type { UpgradeTarget } from './upgrade-target.ts'
@@ -59,7 +59,7 @@ export async function selectRelease(offer: UpdateOffer, target: UpgradeTarget): 
       `the signature does not cover ${getFileName(version, target)}`,
     )
   const keys = formatUpdateKeys(parseUpdateKeys(manifest.pin_keys ?? settings.keys))
-  return { version, file, settings: { ...settings, keys } }
+  return { version, file, settings: { ...rotateKeys(settings, keys), version } }
 }
 
 async function selectUnsignedRelease(version: string, target: UpgradeTarget): Promise<Release> {

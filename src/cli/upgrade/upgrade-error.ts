@@ -17,6 +17,7 @@ export const TRIES_BY_REASON = {
   expired: 0,
   platform: 0,
   download: 0,
+  config: 0,
   'disk-full': 0,
   /** The previous version failed in the same way. */
   inconclusive: 0,
@@ -24,6 +25,11 @@ export const TRIES_BY_REASON = {
 } as const
 
 type Reason = keyof typeof TRIES_BY_REASON
+
+/** A failure that restarted the agent always uses a try, so that restarts are limited. */
+export function countUsedTries(reason: Reason, hasRestarted: boolean): number {
+  return Math.max(TRIES_BY_REASON[reason], hasRestarted ? 1 : 0)
+}
 
 export class UpgradeError extends CodedError<Reason> {}
 

@@ -19,7 +19,7 @@ const RUN_OPTIONS = {
 
 /**
  * Replaces the staged slot's Node.js, if install.sh downloaded it and the verified new program pins
- * a newer one. The registry is the one from that installation, so a node cannot choose it. After a
+ * a newer one. The signed program pins the archive's hash, so the registry is not trusted. After a
  * failure, the slot still has the previous Node.js.
  */
 export async function upgradeNode(target: UpgradeTarget): Promise<void> {
@@ -30,12 +30,14 @@ export async function upgradeNode(target: UpgradeTarget): Promise<void> {
   const { version, sha512 } = JSON.parse(execFileSync(node, args, RUN_OPTIONS)) as typeof LINUX_NODE
   if (!isNewerVersion(version, execFileSync(node, ['--version'], RUN_OPTIONS))) return
   // The archive is smaller than the binary, and both may be on one file system.
-  checkSpace(target, 2 * lstatSync(node).size)
+  const { size } = lstatSync(node)
+  checkSpace(target, 2 * size)
   const packageName = `node-linux-${process.arch}`
   const archive = await downloadFile({
     client: client.withRegistry(settings.node_mirror),
     file: {
       name: `Node.js ${version}`,
+      size,
       urlPath: `/${packageName}/-/${packageName}-${version}.tgz`,
       digest: Buffer.from(sha512[process.arch as keyof typeof sha512], 'base64').toString('hex'),
     },

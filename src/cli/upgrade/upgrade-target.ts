@@ -21,7 +21,7 @@ const PROXY_VARIABLES = /^(https?|all|no)_proxy$/i
 const CA_VARIABLES = /^(NODE_EXTRA_CA_CERTS|SSL_CERT_FILE)$/
 
 /** An installed agent, as the updater sees it. */
-export interface UpgradeTarget {
+export interface UpgradeTarget extends ServerAccess {
   readonly names: ServiceNames
   readonly version: string
   readonly unitText: string
@@ -29,9 +29,16 @@ export interface UpgradeTarget {
   readonly next: Slot
   /** False for a standalone executable. */
   readonly isBundle: boolean
-  /** Undefined if no key is pinned. */
+}
+
+interface ServerAccess {
+  /** Undefined if no key is pinned. Has fresh copies of the trusted files, for the next slot. */
   readonly settings: UpdateSettings | undefined
   readonly client: UpdateClient
+  /** The files for which the client uses a stored copy. */
+  readonly copiedPaths: readonly string[]
+  /** Whether a connection file is known to be missing or invalid. */
+  readonly hasInvalidFiles: boolean
 }
 
 /** Reads an agent's installation, and gives this process the agent's proxy and CA variables. */
@@ -41,16 +48,16 @@ export function loadUpgradeTarget(names: ServiceNames): UpgradeTarget {
     throw new UsageError(`${names.unit} was not installed by piko install on this machine`)
   const { unitText } = installation
   const { previous, next } = getSlots(names, machine)
-  const version = readVersion(installation)?.split(' ')[0]
+  const settings = readUpdateSettings(previous, machine)
+  const version = settings?.version ?? readVersion(installation)?.split(' ')[0]
   if (version === undefined || !unitText.includes(previous.programDir))
     throw new Error(`${names.unit} is damaged or older than 0.5.0; run "piko install agent" again`)
-  const settings = readUpdateSettings(previous, machine)
   const invocation = readAgentInvocation(installation, machine)
   const env = { ...readUnitVariables(names.unit), ...invocation.env }
   adoptNetworkVariables(env)
-  const client = createClient({ ...invocation, env }, settings)
+  const access = createClient({ ...invocation, env }, settings)
   const isBundle = machine.stat(join(previous.programDir, 'node')) !== undefined
-  return { names, version, unitText, previous, next, isBundle, settings, client }
+  return { names, version, unitText, previous, next, isBundle, ...access }
 }
 
 /** Returns the `Environment=` variables, including those from `systemctl edit`. */
@@ -81,17 +88,31 @@ function adoptNetworkVariables(env: Environment): void {
 export function createClient(
   invocation: AgentInvocation,
   settings: UpdateSettings | undefined,
-): UpdateClient {
+): ServerAccess {
   const writers = settings ? ONLY_ROOT : getNonServiceWriters(machine)
-  const create = (prefersCopies: boolean): UpdateClient => {
+  let hasUnknownFile = false
+  const create = (prefersCopies: boolean): ServerAccess => {
+    const files: Record<string, string> = {}
+    const copiedPaths: string[] = []
     const connection = readAgentConnection(invocation, (path) => {
       const copy = settings?.files[path]
       const isTrusted = isTrustedPath(path, writers)
-      if (typeof copy === 'string' && (prefersCopies || !isTrusted)) return copy
-      if (isTrusted) return readSmallFile(path)
+      if (typeof copy === 'string' && (prefersCopies || !isTrusted)) {
+        copiedPaths.push(path)
+        return (files[path] = copy)
+      }
+      if (isTrusted) return (files[path] = readSmallFile(path))
+      hasUnknownFile = machine.stat(path) !== undefined
       throw new Error(`${path} is missing, or users other than root can change it`)
     })
-    return new UpdateClient(connection)
+    return {
+      client: new UpdateClient(connection),
+      settings: settings && { ...settings, files },
+      copiedPaths,
+      hasInvalidFiles: prefersCopies
+        ? !hasUnknownFile
+        : copiedPaths.some((path) => machine.stat(path) === undefined),
+    }
   }
   try {
     return create(false)

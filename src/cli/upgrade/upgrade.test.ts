@@ -6,6 +6,7 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
+  statfsSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
@@ -13,14 +14,22 @@ import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { parseProperties } from '../install/systemd.ts'
 import { isTrustedPath } from '../install/trusted-files.ts'
 import { computeBucket } from '../install/update-state.ts'
-import { formatStatus, isConnectedExcept, parseDisconnected } from '../service-status.ts'
+import {
+  formatStatus,
+  hasPendingConfig,
+  isConnectedExcept,
+  parseDisconnected,
+} from '../service-status.ts'
+import { hasStaleMount } from './check-restart.ts'
+import { checkNeeds } from './check-space.ts'
 import { downloadFile } from './download-file.ts'
 import { explainRollback } from './install-release.ts'
 import { decideUpgrade, selectRelease } from './select-release.ts'
 import { UpdateClient } from './update-client.ts'
-import { describeFailure } from './upgrade-error.ts'
+import { countUsedTries, describeFailure } from './upgrade-error.ts'
 import { createClient } from './upgrade-target.ts'
 
 const OFFER = { version: '1.10.0', signatures: [], percent: 50, attempt: 1 }
@@ -85,6 +94,26 @@ test.each([
     expect(explainRollback({ outcome, restoredOutcome }).code).toBe(code)
   },
 )
+
+test.each([[[]], [['a']], ['all']])('a pending configuration keeps %j disconnected', (ids) => {
+  const status = formatStatus({ isReady: ids.length === 0, disconnectedEndpoints: ids }, true)
+  expect([hasPendingConfig(status), parseDisconnected(status)]).toEqual([true, ids])
+})
+
+test.each(['inconclusive', 'install', 'disk-full'])('%s uses a try after a restart', (reason) => {
+  expect([countUsedTries(reason, false), countUsedTries(reason, true)]).toEqual([0, 1])
+})
+
+test('a status text cannot set another property', () => {
+  expect(parseProperties('Type=notify\nStatusText=a\u2028Type=b\rType=c\n').Type).toBe('notify')
+})
+
+test('the space needed on one file system adds up', () => {
+  const { bavail, bsize } = statfsSync(tmpdir())
+  const needs = [0, 1, 2, 3].map(() => [makeDirectory(), (bavail * bsize) / 2])
+  checkNeeds(needs.slice(0, 1))
+  expect(() => checkNeeds(needs)).toThrow('of free space')
+})
 
 test('a failure message is one short line without control characters', () => {
   expect(describeFailure(new Error('\u001B[2J\n'.repeat(99))).message).toMatch(/^\P{Cc}{200}$/u)
@@ -167,6 +196,13 @@ describe('downloads', () => {
 })
 
 describe.skipIf(process.platform === 'win32')('files that the updater reads', () => {
+  test('a mount is stale if the sandbox has another file at its path', () => {
+    const [path, root] = [makeDirectory(), makeDirectory()]
+    mkdirSync(root + path, { recursive: true })
+    const unitText = `BindReadOnlyPaths="-${path}"`
+    expect([hasStaleMount(unitText, ''), hasStaleMount(unitText, root)]).toEqual([false, true])
+  })
+
   test('a path is untrusted if any symlink on the way can be replaced', () => {
     const directory = makeDirectory()
     const path = (name) => join(directory, name)
@@ -195,7 +231,12 @@ describe.skipIf(process.platform === 'win32')('files that the updater reads', ()
     chmodSync(path, mode)
     const invocation = { argv: ['start', `--config.path=${path}`], env: {}, cwd: '/' }
     const files = { [path]: 'connect: { url: "https://piko.test", token_file: /missing }' }
-    expect(createClient(invocation, { files }).origin).toBe('https://piko.test')
+    expect(createClient(invocation, { files })).toMatchObject({
+      client: { origin: 'https://piko.test' },
+      copiedPaths: [path],
+    })
+    const isParsed = mode === 0o600 && process.getuid() === 0
+    expect(createClient(invocation, { files }).hasInvalidFiles).toBe(isParsed)
     expect(() => createClient(invocation, undefined)).toThrow(/is missing/)
   })
 })

@@ -21,6 +21,7 @@ const root = section({
     headMax: integer({ help, default: 8, reload: 'workers' }),
   }),
   listeners: items(section({ id: text({ help }) }), { help, reload: true }),
+  ...withFileVariant('joinKey', secret({ help, mayBeErased: true })),
   ...withFileVariant('token', secret({ help, reload: true })),
 })
 
@@ -71,6 +72,15 @@ test('a changed file is applied, and the changed settings are logged', async () 
     },
   ])
   expect(outcomes).toEqual([{ settings: ['log.level', 'proxy.timeout', 'listeners'] }])
+})
+
+test('a changed port needs a restart, and an erased join key does not', async () => {
+  const { write, reload } = running('join_key_file: FOLDER/token\n')
+  for (const port of [2, 1]) {
+    write('piko.yaml', `proxy: { port: ${port} }\n`)
+    await reload.reload({})
+    expect(reload.needsRestart).toBe(port === 2)
+  }
 })
 
 test('changing the file triggers a reload without a signal', async () => {

@@ -76,6 +76,8 @@ export class ConfigReload<Root extends Section> {
   private readonly reloadQueue = new SerialQueue()
   /** Whether the most recent reload succeeded. */
   lastReloadSucceeded = true
+  /** Whether a changed setting takes effect only after a restart. */
+  needsRestart = false
   /** When the active configuration was loaded, as Unix time in ms. */
   lastSuccessMs = Date.now()
 
@@ -123,11 +125,12 @@ export class ConfigReload<Root extends Section> {
       const workerFields = workerSettings.length > 0 && { 'by-new-workers': workerSettings }
       this.logger.info('configuration reloaded', { ...cause, settings, ...workerFields })
       this.report({ settings: [...settings, ...workerSettings] })
-      this.warnRestartNeeded(
-        toSettingNames(
-          changedSinceStart.filter(({ reload }) => !isReloadable(reload, this.hasWorkers)),
-        ),
+      const pending = changedSinceStart.filter(
+        ({ reload }) => !isReloadable(reload, this.hasWorkers),
       )
+      // Erasing a used join key changes nothing.
+      this.needsRestart = pending.some(({ setting }) => setting.options.mayBeErased !== true)
+      this.warnRestartNeeded(toSettingNames(pending))
     } catch (error) {
       this.handleFailure(error, cause)
     }

@@ -111,7 +111,10 @@ test('publishing refuses unusable signatures, and limits their number and size',
     const { code } = await publish(release.sign({}, makeReleaseKey()))
     expect(code).toBe(count > SIGNATURES_MAX ? 1 : 0)
   }
-  expect((await publish(release.sign({ pin_keys: 'k' }))).code).toBe(0)
+  expect(await publish(release.sign({ pin_keys: 'k' }))).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('different --pin-keys'),
+  })
   expect((await publish(release.sign({ pin_keys: 'k'.repeat(5_000) }))).stderr).toContain(
     'in total',
   )
@@ -178,6 +181,7 @@ test('failed and stalled updates are reported, but a finished rollout is not', a
   await eventually(async () => {
     const { stdout } = await piko('rollout get canary')
     expect(stdout).toContain(`pump-1: not-connected: ${FAILURE.message}`)
+    expect(stdout).toMatch(new RegExp(`${STATUS.keys[0]} +1`))
     expect(stdout).toMatch(/0 pending, 1 failed[^]*0\.0\.1 +1 +0/)
   })
   await expectProblems('update-failed')

@@ -116,7 +116,8 @@ const publishRelease = operation({
     const expiresAtMs = manifest.exp * 1_000 + EXPIRED_RETENTION_MS
     const result = await records.put(RELEASE_SIGNATURE, key, { jws }, expiresAtMs)
     const warning = describeUnsignedFiles(manifest, builds)
-    return { ...describeRelease(signature), changed, ...withWarning(result, warning) }
+    const warned = withWarning(withWarning(result, warning), describeKeyConflict(manifest, others))
+    return { ...describeRelease(signature), changed, ...warned }
   },
 })
 
@@ -198,6 +199,20 @@ function checkSize(signatures: readonly string[]): ApiError | undefined {
     'limit-reached',
     `a version can have ${SIGNATURES_MAX} signatures, of ${SIGNATURE_BYTES_MAX} bytes in total; ` +
       'remove one with "piko release withdraw <version> --key <fingerprint>"',
+  )
+}
+
+function describeKeyConflict(
+  manifest: ReleaseManifest,
+  others: readonly ReleaseSignature[],
+): string | undefined {
+  const signers = others
+    .filter((other) => !isExpired(other.manifest) && other.manifest.pin_keys !== manifest.pin_keys)
+    .map(({ keyFingerprint }) => keyFingerprint)
+  if (signers.length === 0) return undefined
+  return (
+    `the signatures by ${signers.join(', ')} have different --pin-keys, so a device that pins ` +
+    'several of the signers may keep an old key; sign each with the same --pin-keys'
   )
 }
 

@@ -9,7 +9,7 @@ import {
   text,
 } from '../../admin/api/schema.ts'
 import { LISTED_FAILURES_MAX, type UpdateSummary } from '../update-reports.ts'
-import { countVersions, isCurrentFailure, needsUpdate } from './rollout-progress.ts'
+import { countKeys, countVersions, isCurrentFailure, needsUpdate } from './rollout-progress.ts'
 import type { RolloutStatus } from './rollout-view.ts'
 
 const ROLLOUT_PROPERTIES = {
@@ -54,6 +54,13 @@ export const rolloutDetailSchema = object('RolloutDetail', 'A rollout and its de
       offline: integer('The number of disconnected devices.'),
     }),
   ),
+  keys: list(
+    "The group's devices by pinned key.",
+    object('RolloutKey', 'The devices that pin one key.', {
+      key: text("The key's fingerprint."),
+      devices: integer('The number of devices.'),
+    }),
+  ),
   failures: list(
     `Up to ${LISTED_FAILURES_MAX} of the failed devices.`,
     object('RolloutFailure', 'A device on which the update failed.', {
@@ -91,6 +98,7 @@ export function toRolloutDetail(
   return {
     ...toRolloutDocument(status),
     versions: countVersions(status.cohorts),
+    keys: countKeys(status.cohorts),
     failures: summary.failures
       .filter((device) => needsUpdate(device, status.rollout))
       .filter(({ failure }) => isCurrentFailure(failure, status.rollout))

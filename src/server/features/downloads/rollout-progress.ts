@@ -48,3 +48,13 @@ export function countVersions(
   }
   return [...counts.values()].toSorted((a, b) => compareNaturally(b.version, a.version))
 }
+
+/** Counts the devices that pin each key. */
+export function countKeys(cohorts: readonly UpdateCohort[]): { key: string; devices: number }[] {
+  const counts = new Map<string, number>()
+  for (const { keys, buckets } of cohorts)
+    for (const key of new Set(keys)) counts.set(key, (counts.get(key) ?? 0) + buckets.length)
+  return Array.from(counts, ([key, devices]) => ({ key, devices })).toSorted((a, b) =>
+    compareNaturally(a.key, b.key),
+  )
+}
