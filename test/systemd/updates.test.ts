@@ -193,7 +193,7 @@ describe.concurrent('agent updates', () => {
     expect(await device.untilRunning(status)).toBe(NEW_VERSION)
   })
 
-  test('a connected agent is not restarted on a configuration that it has not applied', async () => {
+  test('a running agent is not restarted on a configuration that it has not applied', async () => {
     const device = await fleet.addDevice('edited')
     const yaml = `listeners: [{ endpoint_id: app-4, addr: "${fleet.web}" }]\n`
     device.save(join('/root', 'app/app.yaml'), yaml)
@@ -216,7 +216,24 @@ describe.concurrent('agent updates', () => {
     await device.must('mv app mounted; cp -a mounted app')
     await expectSkipped()
     await device.must('rm -r app; mv mounted app')
+    device.setFault(NEVER_CONNECT, VERSION)
+    await device.must('systemctl restart piko-agent@app')
+    device.save(join('/root', 'app/app.yaml'), `${yaml}typo: 1`)
+    expect(await device.update()).toContain('awaits a restart')
+    device.save(join('/root', 'app/app.yaml'), yaml)
+    await device.must('systemctl restart piko-agent@app')
+    await device.update()
     await device.expectUpdate(NEW_VERSION)
+  })
+
+  test("the updater uses a proxy from a drop-in's environment file", async () => {
+    const device = await fleet.addDevice('dropin')
+    await device.install()
+    device.save('/etc/default/app', '# A closed port\nHTTPS_PROXY=http://127.0.0.1:9\n')
+    const dropIn = '[Service]\nEnvironmentFile=/etc/default/app\n'
+    device.save('/etc/systemd/system/piko-agent@app.service.d/proxy.conf', dropIn)
+    await device.must('systemctl daemon-reload')
+    expect(await device.update()).toContain('127.0.0.1:9')
   })
 
   test('an agent without a tunnel gets its update at the second check', async () => {

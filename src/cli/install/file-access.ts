@@ -1,6 +1,6 @@
 import { dirname, join, resolve } from 'node:path'
 import { UsageError } from '../usage.ts'
-import { commandStep, type Machine, type Step } from './machine.ts'
+import { commandStep, isWritableThroughAcl, type Machine, type Step } from './machine.ts'
 
 /**
  * The files a service needs. The service uses its configuration in place, so that there is only one
@@ -93,6 +93,7 @@ export function isWritableOnlyByRoot(path: string, machine: Machine): boolean {
     const { mode = 0, uid = 0, gid = 0 } = machine.stat(entry) ?? {}
     // The group cannot replace root's entries in a sticky directory, such as /nix/store.
     const isSticky = entry !== path && (mode & 0o1000) !== 0
+    if (!isSticky && isWritableThroughAcl(entry, machine)) return false
     return uid === 0 && (mode & (gid === 0 || isSticky ? 0o002 : 0o022)) === 0
   })
 }

@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync, realpathSync, statSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 
@@ -7,6 +8,8 @@ export interface Machine {
    * Returns a file's metadata, following symlinks, or undefined if the file does not exist.
    */
   stat(path: string): Readonly<Record<'mode' | 'uid' | 'gid' | 'ino', number>> | undefined
+  /** Whether a file has an ACL. Its group bits are then a mask for any user or group (acl(5)). */
+  hasAcl?(path: string): boolean
   /** Resolves symlinks to give an absolute path. The trailing components need not exist. */
   realPath(path: string): string
   /** Lists a directory. Returns an empty list if it does not exist. */
@@ -17,11 +20,18 @@ export interface Machine {
 
 export const LOCAL_MACHINE: Machine = {
   stat: (path) => tryOrUndefined(() => statSync(path)),
+  // Node cannot read extended attributes. In the mode that ls prints, "+" marks an ACL.
+  hasAcl: (path) => String(spawnSync('ls', ['-ldL', '--', path]).stdout)[10] === '+',
   realPath: (path) =>
     tryOrUndefined(() => realpathSync(path)) ??
     join(LOCAL_MACHINE.realPath(dirname(path)), basename(path)),
   list: (directory) => tryOrUndefined(() => readdirSync(directory)) ?? [],
   read: (path) => tryOrUndefined(() => readFileSync(path)),
+}
+
+/** Whether an ACL may give write access to someone whom the file's owner and group do not show. */
+export function isWritableThroughAcl(path: string, machine: Machine): boolean {
+  return ((machine.stat(path)?.mode ?? 0) & 0o020) !== 0 && machine.hasAcl?.(path) === true
 }
 
 function tryOrUndefined<Result>(call: () => Result): Result | undefined {

@@ -101,6 +101,12 @@ export function getUnitState(unit: string): Readonly<Record<string, string | und
   return parseProperties(runCommand(showCommand))
 }
 
+/** Returns the paths of the unit's `EnvironmentFile=` directives, including those of drop-ins. */
+export function listEnvironmentFiles(unit: string): string[] {
+  const text = runCommand(['systemctl', 'show', '--property=EnvironmentFiles', unit])
+  return text.match(/(?<=^EnvironmentFiles?=).*(?= \(ignore_errors=\w+\)$)/gm) ?? []
+}
+
 /** Only \n ends a line. A service chooses its StatusText, which can contain U+2028. */
 export function parseProperties(text: string): Readonly<Record<string, string | undefined>> {
   const pairs = [...text.matchAll(/(?<=^|\n)(\w+)=([^\n]*)/g)]

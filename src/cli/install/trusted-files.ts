@@ -8,7 +8,7 @@ import {
   readlinkSync,
 } from 'node:fs'
 import { dirname, isAbsolute, join } from 'node:path'
-import type { Machine } from './machine.ts'
+import { isWritableThroughAcl, LOCAL_MACHINE, type Machine } from './machine.ts'
 
 const FILE_BYTES_MAX = 16 * 2 ** 20
 /** Linux's own limit (path_resolution(7)). */
@@ -57,6 +57,7 @@ export function isTrustedPath(path: string, writers: Writers): boolean {
     const isSticky = stats.isDirectory() && (stats.mode & 0o1000) !== 0
     if (!isSticky && (stats.mode & (writers.hasGroup(stats.gid) ? 0o002 : 0o022)) !== 0)
       return false
+    if (!isSticky && isWritableThroughAcl(entry, LOCAL_MACHINE)) return false
     directory = entry
   }
   return true
@@ -67,7 +68,7 @@ export function findReplaceableDirectory(path: string, machine: Machine): string
   if (path === '/') return undefined
   const { uid = 0, gid = 0, mode = 0 } = machine.stat(path) ?? {}
   const mask = gid === 0 || isEmptyGroup(gid, machine) ? 0o002 : 0o022
-  if (uid !== 0 || (mode & mask) !== 0) return path
+  if (uid !== 0 || (mode & mask) !== 0 || isWritableThroughAcl(path, machine)) return path
   return [...new Set([dirname(path), dirname(machine.realPath(path))])]
     .map((parent) => findReplaceableDirectory(parent, machine))
     .find((found) => found !== undefined)

@@ -181,8 +181,9 @@ class Upgrade {
     }
     const { InvocationID, SubState } = getUnitState(unit)
     const keepsRunning = InvocationID === invocationId && SubState === 'running'
-    if (optionalEndpoints !== 'all') checkRestart(target)
-    else if (this.isAutomatic && keepsRunning && this.state.deferred !== version) {
+    const hasTunnel = optionalEndpoints !== 'all'
+    if (hasTunnel || keepsRunning) checkRestart(target)
+    if (!hasTunnel && this.isAutomatic && keepsRunning && this.state.deferred !== version) {
       // A trial without tunnels cannot show that the new version connects.
       saveState(target.names, { ...this.state, deferred: version })
       context.print('The agent has no tunnel, so the update waits until the next check.\n')

@@ -1,4 +1,5 @@
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
+import { parseEnv } from 'node:util'
 import type { Environment } from '../../config/read/expand-env.ts'
 import { readAgentConnection } from '../install/agent-connection.ts'
 import { readVersion } from '../install/describe-upgrade.ts'
@@ -6,7 +7,7 @@ import { getSlots, readInstallation, type Slot } from '../install/installation.t
 import { type AgentInvocation, readAgentInvocation } from '../install/installed-agents.ts'
 import { LOCAL_MACHINE as machine } from '../install/machine.ts'
 import type { ServiceNames } from '../install/service-names.ts'
-import { getUnitState } from '../install/systemd.ts'
+import { getUnitState, listEnvironmentFiles } from '../install/systemd.ts'
 import {
   getNonServiceWriters,
   isTrustedPath,
@@ -53,7 +54,7 @@ export function loadUpgradeTarget(names: ServiceNames): UpgradeTarget {
   if (version === undefined || !unitText.includes(previous.programDir))
     throw new Error(`${names.unit} is damaged or older than 0.5.0; run "piko install agent" again`)
   const invocation = readAgentInvocation(installation, machine)
-  const env = { ...readUnitVariables(names.unit), ...invocation.env }
+  const env = { ...readUnitVariables(names.unit), ...invocation.env, ...readDropInFiles(names) }
   adoptNetworkVariables(env)
   const access = createClient({ ...invocation, env }, settings)
   const isBundle = machine.stat(join(previous.programDir, 'node')) !== undefined
@@ -67,6 +68,15 @@ function readUnitVariables(unit: string): Environment {
     word.startsWith('"') ? word.slice(1, -1).replaceAll(/\\(.)/g, '$1') : word,
   )
   return Object.fromEntries(assignments.map((text) => text.split(/=(.*)/s, 2) as [string, string]))
+}
+
+/** Returns the variables from the environment files that an operator added to the unit. */
+function readDropInFiles({ unit, privateDir }: ServiceNames): Environment {
+  const entries = listEnvironmentFiles(unit)
+    .filter((path) => !path.startsWith(privateDir) || basename(path) !== 'environment')
+    .filter((path) => isTrustedPath(path, ONLY_ROOT))
+    .flatMap((path) => Object.entries(parseEnv(readSmallFile(path)) as Environment))
+  return Object.fromEntries(entries)
 }
 
 function adoptNetworkVariables(env: Environment): void {

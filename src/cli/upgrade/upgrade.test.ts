@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process'
 import { hash } from 'node:crypto'
 import { once } from 'node:events'
 import {
@@ -220,6 +221,19 @@ describe.skipIf(process.platform === 'win32')('files that the updater reads', ()
     expect(Object.keys(links).filter((name) => isTrustedPath(path(name), writers))).toEqual([
       'direct',
     ])
+  })
+
+  test('a file is untrusted if an ACL lets another user write it', ({ skip }) => {
+    const path = join(makeDirectory(), 'agent.yaml')
+    writeFileSync(path, '')
+    chmodSync(path, 0o660)
+    const writers = { hasUser: (uid) => uid !== 61_200, hasGroup: () => true }
+    expect(isTrustedPath(path, writers)).toBe(true)
+    skip(
+      spawnSync('setfacl', ['-m', 'u:61200:rw', path]).status !== 0,
+      'setfacl does not work here',
+    )
+    expect(isTrustedPath(path, writers)).toBe(false)
   })
 
   test.each([

@@ -31,16 +31,16 @@ async function start(release = makeRelease(), flags = [], id = 'n1') {
     release,
     piko,
     api: new ApiClient(node),
-    async publish(signature = release.sign()) {
+    publish: async (signature = release.sign()) => {
       writeFileSync(join(release.dir, 'piko.sig'), `${await signature}\r\n`)
       return piko(`release publish ${release.dir}/piko.sig`)
     },
-    async offer(group = 'canary') {
+    offer: async (group = 'canary') => {
       const path = `${UPDATE_PATH}?group=${group}`
       const { body } = await send(node.addresses.upstream, { path, tls: { ca: ca.pem } })
       return parseUpdateOffer(JSON.parse(String(body)))
     },
-    async addPeer(peerRelease = release) {
+    addPeer: async (peerRelease = release) => {
       const peer = await start(
         peerRelease,
         ['--cluster.join', formatHostPort(node.addresses.gossip)],
