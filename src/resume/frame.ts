@@ -26,13 +26,18 @@ export interface Status {
   readonly pong: number
 }
 
-export function encodeHeader(type: number, length: number): Uint8Array {
-  return Uint8Array.of(type, length >>> 16, length >>> 8, length)
+/** Returns a frame header, followed by `spareBytes` of room for the body. */
+export function encodeHeader(type: number, length: number, spareBytes = 0): Uint8Array {
+  const bytes = new Uint8Array(HEADER_BYTES + spareBytes)
+  bytes[0] = type
+  bytes[1] = length >>> 16
+  bytes[2] = length >>> 8
+  bytes[3] = length
+  return bytes
 }
 
 export function encodeFrame(type: number, body: Uint8Array): Uint8Array {
-  const frame = new Uint8Array(HEADER_BYTES + body.length)
-  frame.set(encodeHeader(type, body.length))
+  const frame = encodeHeader(type, body.length, body.length)
   frame.set(body, HEADER_BYTES)
   return frame
 }

@@ -1,15 +1,25 @@
 import { YamuxError } from '../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../yamux/stream.ts'
 import { FrameDecoder, type FrameHandler } from './frame-decoder.ts'
-import { encodeHeader, encodeStatus, type Status } from './frame.ts'
+import { encodeFrame, encodeHeader, encodeStatus, type Status } from './frame.ts'
 
 export interface PathHandler extends FrameHandler {
   /** Called after the frames of one chunk, or at a protocol violation. */
   onRead(isValid: boolean): void
-  onWritable(): void
-  onUnresponsive(error: YamuxError): void
-  onLost(error: YamuxError): void
+  flushAndDrain(): void
+  markUnresponsive(error: YamuxError): void
+  onPathLost(error: YamuxError): void
 }
+
+/**
+ * An acknowledgement only frees the sender's memory, and is as large as a small message. It is
+ * therefore delayed until one of these limits is reached. Reads are limited because version 0.5.0
+ * retains an object for each write. A sender that is short of memory asks with a ping.
+ */
+export const DELAYED_ACK = { bytesMax: 2 * 1024, readsMax: 32, delayMsMax: 60_000 } as const
+/** V8 allocates arrays of up to 64 bytes on its heap, which is cheaper than a second write. */
+const COPIED_BODY_BYTES_MAX = 60
+const NO_BYTES = new Uint8Array(0)
 
 /**
  * A stream that carries a resumable connection for a while. It is always read at once, so that an
@@ -33,6 +43,8 @@ export class Path implements StreamHandler {
   private handler: PathHandler | undefined
   private ping = 0
   private pingSentAtMs: number | undefined = undefined
+  private readsSinceStatus = 0
+  private ackDueAtMs: number | undefined = undefined
 
   constructor(stream: Stream, handler: PathHandler, isFirst: boolean) {
     this.stream = stream
@@ -65,16 +77,29 @@ export class Path implements StreamHandler {
     return true
   }
 
+  /** Requests a status if the bytes up to `received` are due for one. Called on each tick. */
+  scheduleAck(received: number, nowMs: number): void {
+    if (received <= this.reportedOffset) return
+    this.ackDueAtMs ??= nowMs + DELAYED_ACK.delayMsMax
+    this.needsStatus ||=
+      received - this.reportedOffset >= DELAYED_ACK.bytesMax ||
+      this.readsSinceStatus >= DELAYED_ACK.readsMax ||
+      nowMs >= this.ackDueAtMs
+  }
+
   sendStatus(received: number, limit: number): void {
     this.needsStatus = false
     this.reportedOffset = received
+    this.readsSinceStatus = 0
+    this.ackDueAtMs = undefined
     const status = encodeStatus({ received, limit, ping: this.ping, pong: this.peerPing })
     this.isBlocked = !this.stream.write(status)
   }
 
-  send(type: number, body?: Uint8Array): void {
-    this.isBlocked = !this.stream.write(encodeHeader(type, body?.length ?? 0))
-    if (body !== undefined) this.isBlocked = !this.stream.write(body)
+  send(type: number, body: Uint8Array = NO_BYTES): void {
+    const isSmall = body.length <= COPIED_BODY_BYTES_MAX
+    if (!isSmall) this.stream.write(encodeHeader(type, body.length))
+    this.isBlocked = !this.stream.write(isSmall ? encodeFrame(type, body) : body)
   }
 
   /** Resets the stream, and ignores whatever still arrives on it. */
@@ -86,6 +111,7 @@ export class Path implements StreamHandler {
   // StreamHandler.
 
   data(bytes: Uint8Array): void {
+    this.readsSinceStatus += 1
     this.handler?.onRead(this.decoder.push(bytes))
     this.stream.consumed(bytes.length)
   }
@@ -97,16 +123,16 @@ export class Path implements StreamHandler {
 
   drain(): void {
     this.isBlocked = false
-    this.handler?.onWritable()
+    this.handler?.flushAndDrain()
   }
 
   onUnresponsive(error: YamuxError): void {
-    this.handler?.onUnresponsive(error)
+    this.handler?.markUnresponsive(error)
   }
 
   reset(error: YamuxError): void {
     const { handler } = this
     this.close()
-    handler?.onLost(error)
+    handler?.onPathLost(error)
   }
 }

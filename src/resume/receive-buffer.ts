@@ -6,6 +6,11 @@ import { ReceiveWindow, type WindowOwner } from '../yamux/flow-control.ts'
 const TINY_CHUNK_BYTES = 16
 const TINY_CHUNKS_MAX = 1_024
 
+export interface ReceiveOwner extends WindowOwner {
+  /** Passes payload to the consumer. */
+  deliver(bytes: Uint8Array): void
+}
+
 /** The incoming bytes of a connection, from the frame decoder until they are consumed. */
 export class ReceiveBuffer {
   /** The number of payload bytes received. */
@@ -15,11 +20,11 @@ export class ReceiveBuffer {
   /** The payload of the current read. It joins small frames, so that they cost one write. */
   private readonly decoded = new ByteQueue()
   private readonly coalescer = new ChunkCoalescer(TINY_CHUNK_BYTES, TINY_CHUNKS_MAX)
-  private readonly onData: (bytes: Uint8Array) => void
+  private readonly owner: ReceiveOwner
 
-  constructor(owner: WindowOwner, onData: (bytes: Uint8Array) => void) {
+  constructor(owner: ReceiveOwner) {
     this.window = new ReceiveWindow(owner)
-    this.onData = onData
+    this.owner = owner
   }
 
   /** The offset up to which the peer may send. */
@@ -43,7 +48,7 @@ export class ReceiveBuffer {
       const chunk = coalescer.add(bytes, window.bufferedBytes > 0)
       window.deliver(bytes.length)
       if (chunk !== undefined || coalescer.isFull) this.flushCoalesced()
-      if (chunk !== undefined) this.onData(chunk)
+      if (chunk !== undefined) this.owner.deliver(chunk)
     }
     if (this.hasEnded) this.flushCoalesced()
   }
@@ -56,6 +61,6 @@ export class ReceiveBuffer {
   }
 
   flushCoalesced(): void {
-    if (this.coalescer.pendingBytes > 0) this.onData(this.coalescer.flush())
+    if (this.coalescer.pendingBytes > 0) this.owner.deliver(this.coalescer.flush())
   }
 }

@@ -15,7 +15,7 @@ import {
 } from './abort-reason.ts'
 import { decodeStatus, FrameType, type Status, STATUS_BYTES } from './frame.ts'
 import { Path, type PathHandler } from './path.ts'
-import { ReceiveBuffer } from './receive-buffer.ts'
+import { ReceiveBuffer, type ReceiveOwner } from './receive-buffer.ts'
 import { ReplayBuffer } from './replay-buffer.ts'
 
 /** The clock and the memory budget that resumable streams share. */
@@ -45,7 +45,7 @@ const FRAME_BYTES_MAX = 256 * 1024
 /** The largest window that a peer can be configured with. */
 const RETAINED_BYTES_MAX = 64 * 1024 * 1024
 const THROTTLED_RETAINED_BYTES_MAX = 4 * 1024
-/** Bytes are acknowledged with each window update and each tick, and after this many. */
+/** Bytes are acknowledged with each window update, after this many, and as DELAYED_ACK says. */
 const ACK_INTERVAL_BYTES = 1024 * 1024
 /**
  * Caps the window on paths with a short RTT. A larger one gains nothing there, and the sender would
@@ -73,7 +73,7 @@ const GRACEFUL_RESET_CODES: ReadonlySet<number | undefined> = new Set([
  *        ▲                                           │
  *        └───── status on a new path, or a pong ─────┘
  */
-export class ResumableStream implements Stream, BufferHolder, WindowOwner {
+export class ResumableStream implements Stream, BufferHolder, PathHandler, ReceiveOwner {
   readonly id = 0
   readonly retainsWrites = true
   client = ''
@@ -91,7 +91,7 @@ export class ResumableStream implements Stream, BufferHolder, WindowOwner {
   private readonly role: 'client' | 'agent'
   private readonly owner: ResumableOwner
   private readonly outgoing = new ReplayBuffer()
-  private readonly incoming = new ReceiveBuffer(this, (bytes) => this.deliver(bytes))
+  private readonly incoming: ReceiveBuffer = new ReceiveBuffer(this)
   private path: Path | undefined = undefined
   private pathCount = 0
   private peerLimit = INITIAL_WINDOW_BYTES
@@ -104,7 +104,8 @@ export class ResumableStream implements Stream, BufferHolder, WindowOwner {
   /** When either end last had a paused reader. The half-close timeout does not run until then. */
   private pausedAtMs = 0
   private pausedPingAtMs = 0
-  private readonly charged = { retainedBytes: 0, unreadBytes: 0 }
+  private chargedRetainedBytes = 0
+  private chargedUnreadBytes = 0
 
   constructor(role: 'client' | 'agent', owner: ResumableOwner) {
     this.role = role
@@ -132,7 +133,7 @@ export class ResumableStream implements Stream, BufferHolder, WindowOwner {
   attachPath(stream: Stream): StreamHandler {
     assert(!this.isComplete, 'a closed stream must not be resumed')
     const isFirst = this.pathCount++ === 0
-    const path = new Path(stream, this.pathHandler, isFirst)
+    const path = new Path(stream, this, isFirst)
     this.path?.close()
     this.path = path
     if (!isFirst) {
@@ -194,7 +195,8 @@ export class ResumableStream implements Stream, BufferHolder, WindowOwner {
     if (interruption === undefined && nowMs - activeAtMs >= this.idleTimeoutMs)
       return this.fail(new YamuxError('half-close-timeout'))
     incoming.flushCoalesced()
-    if (path !== undefined && path.reportedOffset < incoming.offset) path.needsStatus = true
+    if (this.sendState === 'open') path?.scheduleAck(incoming.offset, nowMs)
+    else this.acknowledgeAll()
     this.flush()
   }
 
@@ -239,6 +241,7 @@ export class ResumableStream implements Stream, BufferHolder, WindowOwner {
   end(): void {
     if (this.sendState !== 'open') return
     this.sendState = 'ended'
+    this.acknowledgeAll()
     this.lastProgressAtMs = this.clockMs()
     this.flush()
   }
@@ -262,8 +265,9 @@ export class ResumableStream implements Stream, BufferHolder, WindowOwner {
 
   consumed(byteCount: number): void {
     if (this.isComplete) return
-    if (this.incoming.consume(byteCount) && this.path !== undefined) this.path.needsStatus = true
-    this.flush()
+    const hasCredit = this.incoming.consume(byteCount)
+    if (hasCredit && this.path !== undefined) this.path.needsStatus = true
+    if (hasCredit || this.chargedUnreadBytes > 0) this.flush()
   }
 
   flushOpen(): void {
@@ -277,7 +281,7 @@ export class ResumableStream implements Stream, BufferHolder, WindowOwner {
   // BufferHolder and WindowOwner.
 
   get bufferedBytes(): number {
-    return this.charged.retainedBytes + this.charged.unreadBytes
+    return this.chargedRetainedBytes + this.chargedUnreadBytes
   }
 
   /** A `write` can cause this, and its caller does not expect a reset before it returns. */
@@ -309,18 +313,13 @@ export class ResumableStream implements Stream, BufferHolder, WindowOwner {
     return this.owner.growWindow(byteCount)
   }
 
-  // Receiving. Frames only update state; the handler is called after the whole chunk is decoded.
+  // PathHandler. Frames only update state; the handler is called once the whole chunk is decoded.
 
-  private readonly pathHandler: PathHandler = {
-    onPayload: (bytes) => this.incoming.push(bytes),
-    onControl: (type, body) => this.onControl(type, body),
-    onRead: (isValid) => (isValid ? this.onRead() : this.fail(new YamuxError('protocol'))),
-    onWritable: () => this.flushAndDrain(),
-    onUnresponsive: (error) => this.markUnresponsive(error),
-    onLost: (error) => this.onPathLost(error),
+  onPayload(bytes: Uint8Array): boolean {
+    return this.incoming.push(bytes)
   }
 
-  private onControl(type: number, body: readonly number[]): boolean {
+  onControl(type: number, body: readonly number[]): boolean {
     const { path } = this
     if (path === undefined) return false
     if (type === FrameType.status)
@@ -347,7 +346,8 @@ export class ResumableStream implements Stream, BufferHolder, WindowOwner {
     return true
   }
 
-  private onRead(): void {
+  onRead(isValid: boolean): void {
+    if (!isValid) return this.fail(new YamuxError('protocol'))
     const { incoming, path } = this
     if (path === undefined) return
     // The pong may be queued behind data on a slow path. That is no reason to give up.
@@ -363,12 +363,12 @@ export class ResumableStream implements Stream, BufferHolder, WindowOwner {
     this.flushAndDrain()
   }
 
-  private deliver(bytes: Uint8Array): void {
+  deliver(bytes: Uint8Array): void {
     if (this.isFinishing) this.consumed(bytes.length)
     else this.handler?.data(bytes)
   }
 
-  private onPathLost(error: YamuxError): void {
+  onPathLost(error: YamuxError): void {
     this.path = undefined
     this.incoming.flushCoalesced()
     if (this.isComplete) return
@@ -398,7 +398,7 @@ export class ResumableStream implements Stream, BufferHolder, WindowOwner {
     return path !== undefined && path.isSynced && !path.isBlocked && this.outgoing.isFlushed
   }
 
-  private flushAndDrain(): void {
+  flushAndDrain(): void {
     this.flush()
     if (!this.wantsDrain || !this.isWritable) return
     this.wantsDrain = false
@@ -409,12 +409,12 @@ export class ResumableStream implements Stream, BufferHolder, WindowOwner {
   private flush(): void {
     let hasSent = true
     while (hasSent && this.path?.isBlocked === false) hasSent = this.sendNextFrame(this.path)
-    const { isComplete, outgoing, incoming, charged } = this
-    const retainedChange = (isComplete ? 0 : outgoing.retainedBytes) - charged.retainedBytes
-    const unreadChange = (isComplete ? 0 : incoming.window.bufferedBytes) - charged.unreadBytes
+    const { isComplete, outgoing, incoming } = this
+    const retainedChange = (isComplete ? 0 : outgoing.retainedBytes) - this.chargedRetainedBytes
+    const unreadChange = (isComplete ? 0 : incoming.window.bufferedBytes) - this.chargedUnreadBytes
     if (retainedChange === 0 && unreadChange === 0) return
-    charged.retainedBytes += retainedChange
-    charged.unreadBytes += unreadChange
+    this.chargedRetainedBytes += retainedChange
+    this.chargedUnreadBytes += unreadChange
     this.owner.trackBuffered(retainedChange, unreadChange)
   }
 
@@ -450,6 +450,12 @@ export class ResumableStream implements Stream, BufferHolder, WindowOwner {
   }
 
   // Closing.
+
+  /** Once this side has ended, the peer needs acknowledgements to tell a close from data loss. */
+  private acknowledgeAll(): void {
+    const { path } = this
+    if (path !== undefined && path.reportedOffset < this.incoming.offset) path.needsStatus = true
+  }
 
   /** A paused reader is not idle. A peer that has half-closed learns that from the pings. */
   private onReaderPaused(nowMs: number): void {

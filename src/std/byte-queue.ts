@@ -11,9 +11,11 @@ const SMALL_CHUNK_BYTES = 256
  *              tail                                head
  */
 export class ByteQueue {
+  /** The oldest chunk. A queue that holds one chunk at a time never touches `chunks`. */
+  private head: Uint8Array | undefined = undefined
   private chunks: Uint8Array[] = []
-  /** The index of the oldest chunk. The consumed slots before it are compacted periodically. */
-  private headIndex = 0
+  /** The index of the chunk after `head`. The slots before it are compacted periodically. */
+  private nextIndex = 0
   /** How many bytes of the oldest chunk have been consumed. */
   private offset = 0
   private length = 0
@@ -25,7 +27,8 @@ export class ByteQueue {
   /** Appends `bytes` by reference: the caller must not write to them afterwards. */
   push(bytes: Uint8Array): void {
     if (bytes.length === 0) return
-    this.chunks.push(bytes)
+    if (this.head === undefined) this.head = bytes
+    else this.chunks.push(bytes)
     this.length += bytes.length
   }
 
@@ -35,9 +38,12 @@ export class ByteQueue {
       this.length > 0 && bytesMax > 0,
       'shift() requires a non-empty queue and a positive size',
     )
-    const smallChunkBytes = this.measureSmallChunks(bytesMax)
+    const isSmall = (this.head as Uint8Array).length < SMALL_CHUNK_BYTES
     const firstChunk = this.shiftView(bytesMax)
-    if (smallChunkBytes <= firstChunk.length) return firstChunk
+    if (!isSmall || this.length === 0) return firstChunk
+    const smallChunkBytes =
+      firstChunk.length + this.measureSmallChunks(bytesMax - firstChunk.length)
+    if (smallChunkBytes === firstChunk.length) return firstChunk
     const mergedChunk = new Uint8Array(smallChunkBytes)
     mergedChunk.set(firstChunk)
     for (let at = firstChunk.length; at < smallChunkBytes;) {
@@ -49,28 +55,29 @@ export class ByteQueue {
   }
 
   clear(): void {
+    this.head = undefined
     this.chunks = []
-    this.headIndex = 0
+    this.nextIndex = 0
     this.offset = 0
     this.length = 0
   }
 
   /** Returns the total size of the consecutive small chunks at the front, capped at `bytesMax`. */
   private measureSmallChunks(bytesMax: number): number {
-    const { chunks } = this
-    let byteCount = -this.offset
-    for (let at = this.headIndex; at < chunks.length && byteCount < bytesMax; at++) {
-      const { length } = chunks[at] as Uint8Array
-      if (length >= SMALL_CHUNK_BYTES) break
-      byteCount += length
+    let byteCount = 0
+    let chunk = this.head
+    for (let at = this.nextIndex; chunk !== undefined && byteCount < bytesMax; at++) {
+      if (chunk.length >= SMALL_CHUNK_BYTES) break
+      byteCount += chunk.length
+      chunk = this.chunks.at(at)
     }
     return Math.min(byteCount, bytesMax)
   }
 
   private shiftView(bytesMax: number): Uint8Array {
-    const chunk = this.chunks[this.headIndex] as Uint8Array
+    const chunk = this.head as Uint8Array
     const end = Math.min(chunk.length, this.offset + bytesMax)
-    const chunkView = chunk.subarray(this.offset, end)
+    const chunkView = end - this.offset === chunk.length ? chunk : chunk.subarray(this.offset, end)
     this.length -= chunkView.length
     if (end === chunk.length) this.dropHead()
     else this.offset = end
@@ -79,13 +86,15 @@ export class ByteQueue {
 
   private dropHead(): void {
     this.offset = 0
-    this.headIndex += 1
-    if (this.headIndex === this.chunks.length) {
+    this.head = undefined
+    if (this.length === 0) return
+    this.head = this.chunks[this.nextIndex++]
+    if (this.nextIndex === this.chunks.length) {
       this.chunks = []
-      this.headIndex = 0
-    } else if (this.headIndex >= 64 && 2 * this.headIndex >= this.chunks.length) {
-      this.chunks = this.chunks.slice(this.headIndex)
-      this.headIndex = 0
+      this.nextIndex = 0
+    } else if (this.nextIndex >= 64 && 2 * this.nextIndex >= this.chunks.length) {
+      this.chunks = this.chunks.slice(this.nextIndex)
+      this.nextIndex = 0
     }
   }
 }
