@@ -65,11 +65,14 @@ export const RESPONSE_SIZES: readonly number[] = Object.values(SIZES)
 const DEFAULT_CELLS = '100B@1,100B@32,100B@256,browser,64KiB@32,1MiB@32,1000/s,4000/s,down,up'
 
 const SMALL = { kind: 'requests', sizeBytes: 100, connections: 32, fields: [] } as const
+/** Requests as production sends them: with TLS and a token, and relayed through a second node. */
+export const PRODUCTION_CELL: RequestCell = { ...SMALL, name: 'production', tls: 'kept' }
 const TLS_CELLS: readonly RequestCell[] = [
   { ...SMALL, name: 'tls@1', tls: 'kept', connections: 1 },
   { ...SMALL, name: 'tls@32', tls: 'kept' },
   { ...SMALL, name: 'tls-full', tls: 'full' },
   { ...SMALL, name: 'tls-resumed', tls: 'resumed' },
+  PRODUCTION_CELL,
 ]
 
 export function hasTls(cell: Cell): boolean {
@@ -136,6 +139,7 @@ function streamCell(direction: 'down' | 'up'): StreamCell {
 export function cellTitle(cell: Cell): string {
   if (cell.kind === 'stream') return `1 GiB in one stream, ${cell.direction}`
   if (cell === BROWSER_CELL) return 'GET 100B with the head of a browser, 32 connections'
+  if (cell === PRODUCTION_CELL) return 'GET 100B with TLS and a token, relayed, 32 connections'
   if (cell.rate !== undefined) return `GET 100B, ${cell.rate} per second`
   if (cell.tls === 'full' || cell.tls === 'resumed') return `GET 100B, ${cell.tls} TLS handshake`
   const [size] = cell.tls === 'kept' ? ['100B with TLS'] : cell.name.split('@')

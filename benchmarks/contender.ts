@@ -1,9 +1,10 @@
 import { resolve } from 'node:path'
 import { unreachable } from '../src/std/assert.ts'
-import type { TlsSetup } from '../test/support/tls/tls-setup.ts'
+import { CLUSTER_SECRET_FLAG, type TlsSetup } from '../test/support/tls/tls-setup.ts'
 import type { AllocationMeter } from './allocation-meter.ts'
 import { BenchError } from './bench-error.ts'
 import { CORE } from './cores.ts'
+import { createCredentials } from './credentials.ts'
 import { freePorts } from './free-ports.ts'
 import { startHop } from './nginx.ts'
 import type { BenchOptions, ContenderName } from './options.ts'
@@ -13,6 +14,7 @@ import {
   buildCurrentCommands,
   peerCommands,
   serverPorts,
+  withFlags,
   withTls,
 } from './piko-pair.ts'
 import type { PairCommands } from './piko-pair.ts'
@@ -28,6 +30,8 @@ export interface Contender {
   readonly isTls?: boolean
   /** The request header line that selects the endpoint, if this setup needs one. */
   readonly header: string | undefined
+  /** The bearer token that requests must carry, if any. */
+  readonly token?: string | undefined
   readonly processes: readonly RunningProcess[]
   /** The PIDs of the measured processes, including their children. Empty for `direct`. */
   readonly pids: readonly number[]
@@ -79,7 +83,6 @@ export class ContenderStarter {
   }
 
   async start(name: ContenderName): Promise<Contender> {
-    const { nodeFlags } = this.meter
     switch (name) {
       case 'direct':
         return { name, port: this.originPort, header: undefined, processes: [], pids: [] }
@@ -89,23 +92,37 @@ export class ContenderStarter {
         return this.startNginx(name, 2)
       case 'piko':
       case 'http2':
-        return this.startPair(name, buildCurrentCommands(this.options, nodeFlags))
-      case 'relayed':
-        return this.startRelayed(name, buildCurrentCommands(this.options, nodeFlags))
-      case 'service':
-        return this.startNetworkService(name, buildCurrentCommands(this.options, nodeFlags))
       case 'previous':
-        return this.startPair(
-          name,
-          buildCommands([process.execPath, ...nodeFlags, this.getProgramPath(name)]),
-        )
       case 'deployed':
-        return this.startPair(name, buildCommands([this.getProgramPath(name)]))
+        return this.startPair(name, this.getCommands(name))
+      case 'relayed':
+        return this.startRelayed(name, this.getCommands(name))
+      case 'service':
+        return this.startNetworkService(name, this.getCommands(name))
       case 'peer':
         return this.startPair(name, this.peer())
       default:
         return unreachable(name)
     }
+  }
+
+  /** Starts two nodes that require a token, and that encrypt the hop between them. */
+  async startProduction(name: ContenderName): Promise<Contender> {
+    const { token, serverFlags, agentFlags } = await createCredentials()
+    // The Go Piko relays to the other node's proxy port.
+    const relayFlags =
+      name === 'deployed'
+        ? (this.tls?.clientFlags('--proxy.tls.client') ?? [])
+        : [CLUSTER_SECRET_FLAG]
+    const flags = { serverFlags: [...serverFlags, ...relayFlags], agentFlags }
+    return this.startRelayed(name, withFlags(this.getCommands(name), flags), token)
+  }
+
+  private getCommands(name: ContenderName): PairCommands {
+    const { nodeFlags } = this.meter
+    if (name === 'deployed') return buildCommands([this.getProgramPath(name)])
+    if (name !== 'previous') return buildCurrentCommands(this.options, nodeFlags)
+    return buildCommands([process.execPath, ...nodeFlags, this.getProgramPath(name)])
   }
 
   private async startNginx(name: ContenderName, hops: 1 | 2): Promise<Contender> {
@@ -138,16 +155,22 @@ export class ContenderStarter {
    * Starts two nodes. Requests arrive at one node and are relayed to the other, which the agent is
    * connected to.
    */
-  private async startRelayed(name: ContenderName, plainCommands: PairCommands): Promise<Contender> {
+  private async startRelayed(
+    name: ContenderName,
+    plainCommands: PairCommands,
+    token?: string,
+  ): Promise<Contender> {
     const commands = withTls(plainCommands, this.tls)
     const [owner, edge] = await Promise.all([serverPorts(), serverPorts()])
     const { header } = commands
+    const ownerNode = this.launch(`${name}-owner`, commands.server(owner))
+    await waitForPort({ name, port: owner.admin, processes: [ownerNode] })
     const processes = [
-      this.launch(`${name}-owner`, commands.server(owner)),
+      ownerNode,
       this.launch(`${name}-edge`, commands.server(edge, owner.gossip)),
       this.launch(`${name}-agent`, commands.agent(owner, this.originPort)),
     ]
-    return this.waitUntilReady({ name, port: edge.proxy, header, processes })
+    return this.waitUntilReady({ name, port: edge.proxy, header, token, processes })
   }
 
   /** Starts a node and a network agent, and exposes the origin as a network service. */

@@ -28,31 +28,31 @@ export function buildCurrentCommands(
   options: Pick<BenchOptions, 'piko' | 'serverFlags' | 'agentFlags'>,
   nodeFlags: readonly string[] = [],
 ): PairCommands {
-  return buildCommands([process.execPath, ...nodeFlags, resolve(options.piko)], options)
+  return withFlags(buildCommands([process.execPath, ...nodeFlags, resolve(options.piko)]), options)
 }
 
 /** Returns the server and agent command lines for any program that accepts Piko's flags. */
-export function buildCommands(
-  piko: readonly string[],
-  {
-    serverFlags = [],
-    agentFlags = [],
-  }: Partial<Pick<BenchOptions, 'serverFlags' | 'agentFlags'>> = {},
-): PairCommands {
+export function buildCommands(piko: readonly string[]): PairCommands {
   return {
     server: (ports, join) => [
       ...piko,
       'server',
       ...bindFlags(ports),
       ...(join === undefined ? [] : ['--cluster.join', `127.0.0.1:${join}`]),
-      ...serverFlags,
     ],
-    agent: (ports, backendPort) => [
-      ...piko,
-      ...buildAgentArgs(ENDPOINT_ID, ports, backendPort),
-      ...agentFlags,
-    ],
+    agent: (ports, backendPort) => [...piko, ...buildAgentArgs(ENDPOINT_ID, ports, backendPort)],
     header: `x-piko-endpoint: ${ENDPOINT_ID}`,
+  }
+}
+
+export function withFlags(
+  commands: PairCommands,
+  { serverFlags = [], agentFlags = [] }: Partial<Pick<BenchOptions, 'serverFlags' | 'agentFlags'>>,
+): PairCommands {
+  return {
+    server: (ports, join) => [...commands.server(ports, join), ...serverFlags],
+    agent: (ports, backendPort) => [...commands.agent(ports, backendPort), ...agentFlags],
+    header: commands.header,
   }
 }
 

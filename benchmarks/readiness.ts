@@ -12,6 +12,7 @@ interface Target {
   readonly host?: string
   readonly port: number
   readonly isTls?: boolean
+  readonly token?: string | undefined
   readonly processes: readonly RunningProcess[]
 }
 
@@ -62,8 +63,10 @@ async function dial({ host = LOCAL, port }: Target): Promise<string> {
 }
 
 async function fetchStatus(target: Target, header: string | undefined): Promise<string> {
-  const { host = LOCAL, port, isTls } = target
-  const options = { port, host, path: '/100', headers: parseHeaderLine(header) }
+  const { host = LOCAL, port, isTls, token } = target
+  const headers = parseHeaderLine(header)
+  if (token !== undefined) headers['authorization'] = `Bearer ${token}`
+  const options = { port, host, path: '/100', headers }
   return new Promise((resolve) => {
     const request = (isTls === true ? getTls : get)(
       { ...options, agent: false, rejectUnauthorized: false },

@@ -7,6 +7,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
   nginx: 'nginx-light',
   wrk: 'wrk',
   taskset: 'util-linux',
+  ss: 'iproute2',
 }
 
 /**
@@ -18,11 +19,11 @@ export const SEARCH_PATH = `${process.env['PATH'] ?? ''}:/usr/local/sbin:/usr/sb
  * Checks the benchmark's prerequisites. Throws a BenchError that says what is missing and how to
  * install it.
  */
-export function checkRequirements(piko: string): void {
+export function checkRequirements(piko: string, programs = ['nginx', 'wrk', 'taskset']): void {
   if (process.platform !== 'linux') {
     throw new BenchError('the benchmark runs on Linux: it reads the cost of processes from /proc')
   }
-  const missing = Object.keys(PACKAGES).filter((program) => !isInstalled(program))
+  const missing = programs.filter((program) => !isInstalled(program))
   if (missing.length > 0) {
     const packages = missing.map((program) => PACKAGES[program]).join(' ')
     throw new BenchError(`missing ${missing.join(', ')}: apt-get install ${packages}`)

@@ -1,7 +1,7 @@
 import { TlsSetup } from '../test/support/tls/tls-setup.ts'
 import { AllocationMeter } from './allocation-meter.ts'
 import { waitForHttpOk } from './readiness.ts'
-import { hasTls } from './cells.ts'
+import { hasTls, PRODUCTION_CELL } from './cells.ts'
 import type { Cell } from './cells.ts'
 import { ContenderStarter } from './contender.ts'
 import type { Contender } from './contender.ts'
@@ -75,7 +75,9 @@ export class Rounds {
     const starter = new ContenderStarter(group, options, { originPort: port, prefix, tls, meter })
     const contenders: Contender[] = []
     for (const name of this.names) {
-      if (isApplicable(options, name, cell)) contenders.push(await starter.start(name))
+      if (!isApplicable(options, name, cell)) continue
+      const isProduction = cell === PRODUCTION_CELL
+      contenders.push(await (isProduction ? starter.startProduction(name) : starter.start(name)))
     }
     return contenders
   }
@@ -150,6 +152,7 @@ export class Rounds {
  * workloads, to keep the benchmark short.
  */
 function isApplicable(options: BenchOptions, name: ContenderName, cell: Cell): boolean {
+  if (cell === PRODUCTION_CELL) return ['piko', 'previous', 'deployed'].includes(name)
   if (hasTls(cell) && ['direct', 'http2', 'peer'].includes(name)) return false
   if (name === 'http2' && (cell.kind === 'stream' || cell.rate !== undefined)) return false
   if (name !== 'relayed' && name !== 'http2') return true

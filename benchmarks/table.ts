@@ -3,7 +3,7 @@ import type { ContenderName } from './options.ts'
 import type { Sample } from './sample.ts'
 import type { CellSummary, Row } from './summary.ts'
 
-const LABELS: Readonly<Record<ContenderName, string>> = {
+export const LABELS: Readonly<Record<ContenderName, string>> = {
   direct: 'direct',
   nginx1: 'nginx ×1',
   nginx2: 'nginx ×2',
@@ -110,7 +110,7 @@ function formatCold({ contender, warmUp }: Row, format: (sample: Sample) => stri
   return contender === 'direct' || cold === undefined ? NONE : format(cold)
 }
 
-function formatRange({ min, max }: { min: number; max: number }, unit: number): string {
+export function formatRange({ min, max }: { min: number; max: number }, unit: number): string {
   return `${formatNumber(min / unit)}–${formatNumber(max / unit)}`
 }
 
@@ -118,6 +118,6 @@ function formatMs(us: number | undefined): string {
   return us === undefined ? NONE : (us / 1_000).toFixed(2)
 }
 
-function formatNumber(value: number): string {
+export function formatNumber(value: number): string {
   return value.toFixed(value < 100 ? 1 : 0)
 }

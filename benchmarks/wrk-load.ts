@@ -23,7 +23,7 @@ const REPORT = fileURLToPath(new URL('wrk-report.lua', import.meta.url))
  * Runs wrk against the setup under test for `seconds`. wrk inherits this process's CPU affinity.
  */
 export async function wrkLoad(
-  contender: Pick<Contender, 'port' | 'header' | 'isTls'>,
+  contender: Pick<Contender, 'port' | 'header' | 'isTls' | 'token'>,
   cell: RequestCell,
   seconds: number,
   threads = 1,
@@ -39,10 +39,11 @@ export async function wrkLoad(
 
 /** Returns the header and URL arguments for wrk and h2load, which use the same syntax. */
 export function requestArgs(
-  { port, header, isTls }: Pick<Contender, 'port' | 'header' | 'isTls'>,
+  { port, header, isTls, token }: Pick<Contender, 'port' | 'header' | 'isTls' | 'token'>,
   { sizeBytes, fields }: RequestCell,
 ): string[] {
-  const lines = header === undefined ? fields : [...fields, header]
+  const lines = header === undefined ? [...fields] : [...fields, header]
+  if (token !== undefined) lines.push(`Authorization: Bearer ${token}`)
   const scheme = isTls === true ? 'https' : 'http'
   return [...lines.flatMap((line) => ['-H', line]), `${scheme}://127.0.0.1:${port}/${sizeBytes}`]
 }
