@@ -11,7 +11,7 @@ export type Balance = (typeof BALANCE)[number]
 
 /** All ports are on the loopback. */
 export interface BalancerOptions {
-  readonly balance: Balance
+  readonly balance: Balance | 'random'
   /** Its port, and the port of its statistics. */
   readonly port: number
   readonly statsPort: number
@@ -59,6 +59,10 @@ export class Balancer {
     this.failed.catch(() => {})
     writeFileSync(this.file, configuration(options))
     this.child = this.spawn()
+  }
+
+  get pid(): number | undefined {
+    return this.child.pid
   }
 
   /** Kills haproxy, which breaks all its connections. It can be started again. */

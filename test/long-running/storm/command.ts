@@ -9,6 +9,7 @@ export const STORM: CampaignCommand = {
   flags: {
     agents: { value: 'n', help: 'agents, each with a haproxy of its own', default: '6' },
     listeners: { value: 'n', help: 'listeners of each agent', default: '2500' },
+    balance: { value: 'name', help: 'roundrobin, leastconn or random', default: 'roundrobin' },
     limit: { value: 'n', help: 'seconds in which all tunnels have to connect', default: '180' },
     watch: { value: 'n', help: 'seconds for which they have to stay then', default: '35' },
     'node-program': { value: 'file', help: 'the piko.cjs of the nodes; default: this build' },
@@ -22,16 +23,17 @@ async function run(flags: Flags): Promise<boolean> {
   const phases = await runStorm({
     agents: flags.number('agents'),
     listenersPerAgent: flags.number('listeners'),
+    balance: flags.text('balance'),
     limitMs: flags.number('limit') * 1_000,
     watchMs: flags.number('watch') * 1_000,
     nodeProgram: flags.text('node-program') ?? PIKO,
     agentProgram: flags.text('agent-program') ?? PIKO,
     say: (line) => console.log(line),
   })
-  for (const { name, servedMs, completeMs, lost } of phases) {
+  for (const { name, servedMs, completeMs, lost, usage } of phases) {
     console.log(
       `${name}: every endpoint served ${after(servedMs)}, ` +
-        `all tunnels connected ${after(completeMs)}, ${lost} lost`,
+        `all tunnels connected ${after(completeMs)}, ${lost} lost\n  ${usage}`,
     )
   }
   return phases.every(({ completeMs, lost }) => completeMs !== undefined && lost === 0)

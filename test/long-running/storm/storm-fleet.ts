@@ -1,17 +1,16 @@
-import { readFileSync } from 'node:fs'
 import { freePorts } from '../../../benchmarks/free-ports.ts'
-import { Balancer } from '../cluster/haproxy.ts'
-import { ProcessCluster, type RestartableProcess } from '../cluster/process-cluster.ts'
+import { Balancer, type BalancerOptions } from '../cluster/haproxy.ts'
+import { ProcessCluster } from '../cluster/process-cluster.ts'
+import { readCpuSeconds, type StormUsage } from './storm-usage.ts'
 
 const NODES = 3
 /** What 20,000 descriptors allow. */
 const BALANCER_CONNECTIONS_MAX = 9_900
-/** Of the processor times in /proc. */
-const TICKS_PER_SECOND = 100
 
 export interface StormFleetOptions {
   readonly agents: number
   readonly listenersPerAgent: number
+  readonly balance: BalancerOptions['balance']
   readonly nodeProgram: string
   readonly agentProgram: string
 }
@@ -34,7 +33,7 @@ export class StormFleet extends ProcessCluster {
 
   /** Starts the nodes and the balancers, and waits for the nodes. */
   async startCluster(): Promise<void> {
-    const { agents } = this.size
+    const { agents, balance } = this.size
     while (this.nodes.length < NODES) await this.addNode()
     const nodes = this.nodes.map(({ ports }) => ({ port: ports.upstream, admin: ports.admin }))
     const names = Array.from({ length: agents * 2 }, (_, i) => `p${i}`)
@@ -42,7 +41,7 @@ export class StormFleet extends ProcessCluster {
     for (let i = 0; i < agents; i++) {
       const ports = { port: free.pop(), statsPort: free.pop(), source: `127.0.1.${i + 1}` }
       const limits = { connectionsMax: BALANCER_CONNECTIONS_MAX, hasDefaultChecks: true }
-      this.balancers.push(new Balancer({ balance: 'roundrobin', nodes, ...ports, ...limits }))
+      this.balancers.push(new Balancer({ balance, nodes, ...ports, ...limits }))
     }
   }
 
@@ -59,6 +58,18 @@ export class StormFleet extends ProcessCluster {
     }
   }
 
+  async sampleUsage(): Promise<StormUsage> {
+    const atMs = performance.now()
+    const cpuSeconds = {
+      agents: readCpuSeconds(this.agents.map((agent) => agent.process?.pid)),
+      nodes: readCpuSeconds(this.nodes.map((node) => node.process?.pid)),
+      haproxy: readCpuSeconds(this.balancers.map(({ pid }) => pid)),
+      harness: readCpuSeconds([process.pid]),
+    }
+    const counts = await Promise.all(this.balancers.map(async (one) => one.connectionCount()))
+    return { atMs, cpuSeconds, dials: counts.reduce((sum, count) => sum + (count ?? 0), 0) }
+  }
+
   /** Rejects when a balancer or an agent exits. */
   async failed(): Promise<never> {
     const ended = this.agents.map(async (agent) => agent.process.ended)
@@ -69,18 +80,4 @@ export class StormFleet extends ProcessCluster {
     await super.stop()
     await Promise.all(this.balancers.map(async (balancer) => balancer.stop()))
   }
-}
-
-/** The processor time of those processes that still run, in seconds; 0 without /proc. */
-export function cpuSeconds(processes: readonly RestartableProcess[]): number {
-  const ticks = processes.map((each) => {
-    try {
-      const fields =
-        readFileSync(`/proc/${each.process?.pid}/stat`, 'utf8').split(') ')[1]?.split(' ') ?? []
-      return Number(fields[11]) + Number(fields[12])
-    } catch {
-      return 0
-    }
-  })
-  return ticks.reduce((sum, count) => sum + count, 0) / TICKS_PER_SECOND
 }

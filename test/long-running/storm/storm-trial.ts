@@ -1,6 +1,7 @@
 import type { LogLine } from '../../../src/cli/test-cluster/log-line.ts'
 import { Ticker } from '../ticker.ts'
-import { cpuSeconds, StormFleet, type StormFleetOptions } from './storm-fleet.ts'
+import { StormFleet, type StormFleetOptions } from './storm-fleet.ts'
+import { describeUsage } from './storm-usage.ts'
 import { TunnelCensus } from './tunnel-census.ts'
 
 const LOOK_MS = 500
@@ -23,6 +24,8 @@ export interface StormPhase {
   readonly completeMs: number | undefined
   /** Tunnels that broke off at nodes that were not killed. */
   readonly lost: number
+  /** Where the time went until all tunnels were connected. */
+  readonly usage: string
 }
 
 /** Starts all agents at once, and kills the oldest node when they are connected. */
@@ -62,7 +65,7 @@ class StormTrial {
     if (start.completeMs === undefined) return [start]
     const [oldest] = this.fleet.nodes
     this.census.kill(oldest.name)
-    const [killed] = await Promise.all([this.phase('kill -9'), oldest.stop('SIGKILL')])
+    const [, killed] = await Promise.all([oldest.stop('SIGKILL'), this.phase('kill -9')])
     return [start, killed]
   }
 
@@ -70,7 +73,10 @@ class StormTrial {
     const { agents, listenersPerAgent, limitMs, watchMs, say } = this.options
     const endpoints = agents * listenersPerAgent
     const startedMs = performance.now()
-    const progress = setInterval(() => this.sayProgress(name, startedMs), SAY_MS).unref()
+    const readUsage = await this.trackUsage()
+    const progress = setInterval(() => {
+      void readUsage().then((usage) => this.sayProgress(name, startedMs, usage))
+    }, SAY_MS).unref()
     let servedMs: number | undefined
     let completeMs: number | undefined
     while (completeMs === undefined && performance.now() - startedMs < limitMs) {
@@ -79,6 +85,7 @@ class StormTrial {
       if (served === endpoints) servedMs ??= performance.now() - startedMs
       if (complete === endpoints) completeMs = performance.now() - startedMs
     }
+    const usage = await readUsage()
     if (completeMs !== undefined) await this.ticker.after(watchMs)
     clearInterval(progress)
     const { losses, lostCount: lost } = this.census
@@ -86,16 +93,26 @@ class StormTrial {
     for (const [reason, count] of losses) say(`  ${count} × lost: ${reason}`)
     this.warnings.clear()
     losses.clear()
-    return { name, servedMs, completeMs, lost }
+    return { name, servedMs, completeMs, lost, usage }
   }
 
-  private sayProgress(name: string, startedMs: number): void {
+  /** Returns a function that describes the usage since this call. */
+  private async trackUsage(): Promise<() => Promise<string>> {
+    const countTunnels = (): number => {
+      const { served, complete } = this.census.count()
+      return served + complete
+    }
+    const tunnelsBefore = countTunnels()
+    const before = await this.fleet.sampleUsage()
+    return async () =>
+      describeUsage(before, await this.fleet.sampleUsage(), countTunnels() - tunnelsBefore)
+  }
+
+  private sayProgress(name: string, startedMs: number, usage: string): void {
     const { served, complete } = this.census.count()
-    const { nodes, agents } = this.fleet
     this.options.say(
       `${name}, ${Math.round((performance.now() - startedMs) / 1_000)} s: ` +
-        `${served} first and ${complete} second tunnels, ${this.census.lostCount} lost; ` +
-        `CPU so far: nodes ${cpuSeconds(nodes)} s, agents ${cpuSeconds(agents)} s`,
+        `${served} first and ${complete} second tunnels, ${this.census.lostCount} lost\n  ${usage}`,
     )
   }
 
