@@ -449,8 +449,8 @@ export class Agent implements Reloadable<AgentConfig> {
     const { maxWindowSize, outageTimeoutMs, resume } = this.config.stream
     const { checkDial } = this.options
     return {
-      ...this.nodeTarget,
       checkDial: checkDial && (async () => checkDial(listenerId)),
+      ...this.nodeTarget,
       ...(this.enrolledAgent && { token: this.enrolledAgent.enrollment }),
       endpointId,
       hosts,

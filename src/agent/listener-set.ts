@@ -166,7 +166,9 @@ export class ListenerSet {
     const oldEntries = [...this.entries, ...this.handovers.keys()]
     const liveEntries = oldEntries.filter(({ isRefused }) => !isRefused)
     const entriesByConfig = groupBy(liveEntries, ({ config }) => toConfigKey(config))
-    const keptEntries = configs.map((config) => entriesByConfig.get(toConfigKey(config))?.shift())
+    const keptEntries = configs.map((config) =>
+      entriesByConfig.size === 0 ? undefined : entriesByConfig.get(toConfigKey(config))?.shift(),
+    )
     const keptSet = new Set(keptEntries)
     const removedEntries = oldEntries.filter((entry) => !keptSet.has(entry))
     const addedConfigs = configs.filter((_, i) => keptEntries[i] === undefined)
@@ -327,8 +329,9 @@ export class ListenerSet {
     entry.hasConnected = true
     this.hasConnected = true
     this.finishHandovers(entry.config.endpointId)
-    if (this.entries.every(({ listener }) => listener.tunnels.isConnected))
-      this.retryBackoff.reset()
+    // Listeners connect in order, so searching from the end avoids quadratic time at startup.
+    const disconnected = this.entries.findLast(({ listener }) => !listener.tunnels.isConnected)
+    if (disconnected === undefined) this.retryBackoff.reset()
   }
 
   private onRejected(entry: ListenerEntry): void {

@@ -59,7 +59,7 @@ export class Resolver {
   private readonly emptyChecker: EmptyValueChecker
   private readonly valueReader: ValueReader
   private readonly variableDefaults: VariableDefaults
-  /** The source of each resolved value, by path. */
+  /** The source of each resolved value, by path. A list of sections counts as one value. */
   readonly valueSources = new Map<string, ValueSource>()
 
   constructor(root: Section, sources: ResolverSources, diagnostics: Diagnostics) {
@@ -167,7 +167,8 @@ export class Resolver {
   private resolveSetting({ name, setting }: ChildSetting, settingPath: SettingPath): unknown {
     const flags = this.getFlags(settingPath.path)
     const fileSource = settingPath.node === undefined ? 'default' : 'file'
-    this.valueSources.set(settingPath.path.join('.'), flags.length > 0 ? 'flag' : fileSource)
+    if (!isInListItem(settingPath.path))
+      this.valueSources.set(settingPath.path.join('.'), flags.length > 0 ? 'flag' : fileSource)
     const { deprecated } = setting.options
     if (deprecated !== undefined && (settingPath.node !== undefined || flags.length > 0)) {
       const flag = flags.at(-1)?.rawName
@@ -282,8 +283,13 @@ export class Resolver {
   }
 
   private getFlags(path: readonly string[]): readonly FlagOccurrence[] {
-    return this.flags.get(flagName(path)) ?? []
+    return isInListItem(path) ? [] : (this.flags.get(flagName(path)) ?? [])
   }
+}
+
+/** Whether the path is below an item such as `listeners[0]`, whose settings have no flags. */
+function isInListItem(path: readonly string[]): boolean {
+  return path.some((name) => name.endsWith(']'))
 }
 
 /**

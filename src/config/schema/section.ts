@@ -159,12 +159,19 @@ export interface ChildSetting {
   readonly setting: Setting
 }
 
-export function getChildren(parent: Section): ChildSetting[] {
-  return Object.entries(parent.fields).map(([key, setting]) => ({
+/** Cached, because a list may repeat a section thousands of times. */
+const CHILDREN = new WeakMap<Section, readonly ChildSetting[]>()
+
+export function getChildren(parent: Section): readonly ChildSetting[] {
+  const cachedChildren = CHILDREN.get(parent)
+  if (cachedChildren !== undefined) return cachedChildren
+  const children = Object.entries(parent.fields).map(([key, setting]) => ({
     key,
     name: setting.options.name ?? yamlName(withoutUnit(key, setting)),
     setting,
   }))
+  CHILDREN.set(parent, children)
+  return children
 }
 
 function withoutUnit(key: string, setting: Setting): string {

@@ -40,7 +40,9 @@ export function* walkSettingValues(
  * list items.
  */
 export function getReferencedFiles(root: Section, config: unknown): string[] {
-  return [...walkSettingValues(root, config)].flatMap(({ setting, value }) => {
+  return getChildren(root).flatMap(({ key, setting }) => {
+    const value = (config as Readonly<Record<string, unknown>>)[key]
+    if (setting.node === 'section') return getReferencedFiles(setting, value)
     if (setting.node === 'items') {
       return (value as readonly unknown[]).flatMap((item) => getReferencedFiles(setting.of, item))
     }
