@@ -43,7 +43,7 @@ export async function dialWebSocket(options: DialOptions): Promise<WebSocketTran
   try {
     return await attempt.opened
   } catch (error) {
-    failureController.abort()
+    failureController.abort(error)
     throw error
   } finally {
     signal.removeEventListener('abort', abort)
@@ -58,13 +58,13 @@ function beginDial(target: DialOptions, failureSignal: AbortSignal): DialAttempt
   const key = generateHandshakeKey()
   const { connection, describe } = resolveRoute(target, failureSignal)
   const headers = {
-    ...target.headers,
     Connection: 'Upgrade',
     Upgrade: 'websocket',
     'Sec-WebSocket-Version': WEBSOCKET_VERSION,
     'Sec-WebSocket-Key': key,
+    ...target.headers,
   }
-  const request = createRequest(url, { ...connection, headers })
+  const request = createRequest(url, { headers, ...connection })
   const { promise: opened, resolve, reject } = createDeferred()
   const fail = (error: DialError): void => {
     reject(error)

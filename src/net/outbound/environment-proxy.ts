@@ -27,7 +27,6 @@ export function environmentProxy(
   url: URL,
   env: Environment,
 ): ProxyChoice | UnusableProxy | undefined {
-  if (isLoopbackHost(url) || bypassesProxy(url, getNoProxy(env))) return undefined
   const isSecure = url.protocol === 'https:' || url.protocol === 'wss:'
   const schemeVariables = isSecure ? ['HTTPS_PROXY', 'https_proxy'] : ['HTTP_PROXY', 'http_proxy']
   const isCgi = (env['REQUEST_METHOD'] ?? '') !== ''
@@ -36,6 +35,7 @@ export function environmentProxy(
     (name) => (env[name] ?? '') !== '',
   )
   if (variable === undefined) return undefined
+  if (isLoopbackHost(url) || bypassesProxy(url, getNoProxy(env))) return undefined
   const proxy = parseProxy(env[variable] as string)
   if (proxy !== undefined) return { url: proxy, variable }
   return schemeVariables.includes(variable) ? { unusableReason: variable } : undefined

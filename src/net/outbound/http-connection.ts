@@ -29,9 +29,12 @@ export type CreateConnection = Required<Pick<RequestOptions, 'createConnection'>
 export function createRequest(url: URL, options: RequestOptions & CreateConnection): ClientRequest {
   // Without an agent, node:http has no default port and would send `Host: name:80` for https.
   const defaultPort = isSecure(url.protocol) ? 443 : 80
+  const { hostname, port, path, auth } = urlToHttpOptions(url)
   const clientRequest = request({
-    ...urlToHttpOptions(url),
-    protocol: 'http:',
+    hostname,
+    port,
+    path,
+    auth,
     defaultPort,
     ...options,
   })

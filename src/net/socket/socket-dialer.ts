@@ -192,7 +192,7 @@ export class SocketDialer {
   ): () => void {
     const race = new DialRace(addresses, {
       connect: ({ address, family }) =>
-        this.host.connect({ ...options, host: address, port, family, autoSelectFamily: false }),
+        this.host.connect({ host: address, port, family, autoSelectFamily: false, ...options }),
       onSlow: ({ address }) => this.deprioritize(address),
       onConnected: ({ address }) => this.deprioritizedUntilMs.delete(address),
       done,

@@ -57,7 +57,7 @@ export async function connect(
       signal: options.signal,
     })
     const tenantHeaders = tenantId !== undefined && { [TENANT_HEADER]: tenantId }
-    const headers = { ...authorization, ...tenantHeaders, ...extraHeaders }
+    const headers = Object.assign({}, authorization, tenantHeaders, extraHeaders)
     return await dialWebSocket({
       url,
       headers,

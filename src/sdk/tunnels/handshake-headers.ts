@@ -62,6 +62,8 @@ export class HandshakeHeaders {
       extraTunnelCount === undefined ? (siblings?.() ?? []) : [],
     )
     return {
+      // Older nodes ignore the announcement, and infer make-before-break support from this header.
+      [CLIENT_HEADER]: 'js',
       ...(wantsNodes !== undefined && { [WANTS_NODES_HEADER]: String(wantsNodes()) }),
       ...(extraTunnelCount !== undefined && { [TUNNEL_COUNT_HEADER]: String(extraTunnelCount) }),
       ...(avoidedNodes.length > 0 && { [AVOID_HEADER]: avoidedNodes.join(',') }),
@@ -70,8 +72,6 @@ export class HandshakeHeaders {
       ...(isSlowKeepAlive(keepAliveMs) && { [KEEP_ALIVE_HEADER]: keepAliveMs.toFixed(0) }),
       ...(updateStatus && { [UPDATE_STATUS_HEADER]: updateStatus.report }),
       ...announcement,
-      // Older nodes ignore the announcement, and infer make-before-break support from this header.
-      [CLIENT_HEADER]: 'js',
     }
   }
 

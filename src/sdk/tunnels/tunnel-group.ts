@@ -86,7 +86,7 @@ export class TunnelGroup {
   constructor(options: TunnelGroupOptions, handler: TunnelGroupHandler) {
     // All tunnels and dials share one announcement, because nodes identify the listener by it.
     this.options = {
-      announcement: buildAnnouncementHeaders(),
+      announcement: options.announcement ?? buildAnnouncementHeaders(),
       nodeWaitList: options.nodeWaitList ?? new NodeWaitList(),
       ...options,
     }
@@ -173,15 +173,19 @@ export class TunnelGroup {
     for (const tunnel of this.tunnels) tunnel.setKeepsProcessAlive(keepsProcessAlive)
   }
 
+  private getEncodedNodes(excludedTunnel?: ListenerTunnel): string[] {
+    return this.tunnels
+      .map((tunnel) => (tunnel === excludedTunnel ? undefined : tunnel.node))
+      .filter((node) => node !== undefined)
+  }
+
   private markClosing(): void {
     this.isClosing = true
     this.spreadMonitor.stop()
   }
 
   private addTunnel(): ListenerTunnel {
-    const siblings = (): string[] => {
-      return this.tunnels.flatMap((other) => (other === tunnel ? [] : (other.node ?? [])))
-    }
+    const siblings = (): string[] => this.getEncodedNodes(tunnel)
     // Ask to be notified of new nodes only while fewer tunnels exist than configured. A tunnel that
     // exists but is not connected already polls for new nodes.
     const wantsNodes = (): number =>
@@ -190,7 +194,7 @@ export class TunnelGroup {
       this.tunnels.flatMap((other) => (other === tunnel ? [] : (other.rotatesAtMs ?? [])))
     const extraDelayMs = (): number => this.extraDelayMs(tunnel)
     const tunnel: ListenerTunnel = new ListenerTunnel(
-      { ...this.options, wantsNodes, siblings, siblingRotationTimes, extraDelayMs },
+      { wantsNodes, siblings, siblingRotationTimes, extraDelayMs, ...this.options },
       this.createHandler(() => tunnel),
     )
     tunnel.setKeepsProcessAlive(this.keepsProcessAlive)
@@ -310,8 +314,7 @@ export class TunnelGroup {
 
   private updateSpread({ nodeCount }: ListenerTunnel): void {
     if (this.isClosing) return
-    const nodes = this.tunnels.flatMap(({ node }) => node ?? [])
-    this.spreadMonitor.update(nodes, nodeCount, this.desiredTunnelCount)
+    this.spreadMonitor.update(this.getEncodedNodes(), nodeCount, this.desiredTunnelCount)
   }
 
   /**
