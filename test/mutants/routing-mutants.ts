@@ -311,6 +311,14 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
     tests: ['src/sdk/tunnels/node-wait.test.ts'],
   },
   {
+    name: 'search-followers-abandoned',
+    file: 'src/sdk/tunnels/node-search.ts',
+    search: 'if (search.leader === seeker) this.end(key, search)',
+    replace: 'if (search.leader === seeker) this.searches.delete(key)',
+    why: 'Listeners stay on one node for an hour after the searching listener is removed.',
+    tests: ['src/sdk/tunnels/node-search.test.ts'],
+  },
+  {
     name: 'found-node-kept-to-itself',
     file: 'src/sdk/tunnels/listener-tunnel.ts',
     search: 'this.nodeWaitList.reportClusterSize(this.clusterNodeCount)\n    if (this.isDuplicate(',

@@ -5,6 +5,7 @@ import {
   OUTAGE_TIMEOUT_MS,
   type SessionConfig,
 } from '../../yamux/config.ts'
+import type { OverloadDetector } from '../../yamux/overload-detector.ts'
 import type { HandshakeInfo } from './handshake-info.ts'
 import type { ListenerTunnelOptions } from './listener-tunnel-options.ts'
 
@@ -12,11 +13,13 @@ import type { ListenerTunnelOptions } from './listener-tunnel-options.ts'
 export function buildListenerSessionConfig(
   options: ListenerTunnelOptions,
   { node, features, keepAliveMs = options.keepAliveMs }: HandshakeInfo,
+  overload: OverloadDetector,
 ): SessionConfig {
   // An older node without the `outlasts-outages` feature closes unresponsive tunnels itself, so
   // keeping the streams open during an outage would be pointless. The Go Piko sends no node ID.
   const survivesOutages = node === undefined || features.has('outlasts-outages')
   return {
+    overload,
     ...DEFAULT_SESSION_CONFIG,
     ...FAST_KEEP_ALIVE.listener,
     role: 'client',

@@ -13,7 +13,7 @@ import { RepeatFilter } from '../../std/repeat-filter.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { WebSocketTransport } from '../../websocket/transport.ts'
 import { isEnrollment } from '../connect/authorization-headers.ts'
-import { connect } from '../connect/connect.ts'
+import { connect, type ConnectTarget } from '../connect/connect.ts'
 import { toConnectError, hasServerCode } from '../connect/connect-error.ts'
 import { HandshakeHeaders } from './handshake-headers.ts'
 import { DialQueue, type QueuedDial } from './dial-queue.ts'
@@ -93,6 +93,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   private readonly options: ListenerTunnelOptions
   private readonly handler: ListenerTunnelHandler
   private readonly url: URL
+  private readonly logFields: Readonly<Record<string, string>>
   private readonly redialBackoff: RedialBackoff
   private readonly nodeWaitList: NodeWaitList
   private readonly dialQueue: DialQueue
@@ -116,6 +117,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.options = options
     this.handler = handler
     this.url = buildListenerUrl(options.url, options.endpointId)
+    this.logFields = { 'endpoint-id': options.endpointId, url: redactUrl(options.url) }
     this.handshakeHeaders = new HandshakeHeaders(options)
     this.redialBackoff = new RedialBackoff(options)
     this.nodeWaitList = options.nodeWaitList ?? new NodeWaitList()
@@ -281,23 +283,26 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     if ('timer' in this.state) clearTimeout(this.state.timer)
     this.nodeWaitList.remove(this)
     this.state = { kind: 'closed' }
+    this.nodeWaitList.search.leave(this)
   }
 
   /** Dials once. Resolves with the error if the dial fails. */
   private async connect(
-    { signal, headers, result, ...overrides }: DialAttempt,
+    { signal, headers, result, connectTimeoutMs = this.options.connectTimeoutMs }: DialAttempt,
     onOpen: (transport: WebSocketTransport) => void,
   ): Promise<PikoError | undefined> {
-    const { requiredFeature, tokenFallback, checkDial } = this.options
+    const { requiredFeature, tokenFallback, checkDial, tenantId, tls, proxyUrl } = this.options
     const lossReport = this.lostSessions.buildReport()
     result.updateReport = headers[UPDATE_STATUS_HEADER]
     try {
       if (checkDial !== undefined) await checkDial().then(() => signal.throwIfAborted())
-      const target = { ...this.options, ...overrides }
-      const dial = async (token = target.token): Promise<WebSocketTransport> =>
+      const dial = async (token = this.options.token): Promise<WebSocketTransport> =>
         connect(
           this.url,
-          { ...target, token },
+          { token, tenantId, tls, proxyUrl, connectTimeoutMs } satisfies Record<
+            keyof ConnectTarget,
+            unknown
+          >,
           {
             signal,
             headers: { ...headers, ...lossReport.headers },
@@ -497,10 +502,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
       },
       {
         runtime: this.options.runtime,
-        config: {
-          ...buildListenerSessionConfig(this.options, result.nodeInfo),
-          overload: this.dialQueue.overload,
-        },
+        config: buildListenerSessionConfig(this.options, result.nodeInfo, this.dialQueue.overload),
       },
     )
     if (Number.isFinite(renewInMs)) getRenewal().schedule(renewInMs)
@@ -530,6 +532,8 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.redialBackoff.onAccepted()
     this.handshakeHeaders.reset()
     this.setConnected(conn, transport, result)
+    this.nodeWaitList.search.leave(this)
+    if (this.node !== undefined) this.nodeWaitList.search.onAccepted(this.node, performance.now())
     // Log one info line per listener. Additional tunnels are only of interest for debugging.
     const level = this.siblingNodes.length === 0 ? 'info' : 'debug'
     this.options.logger?.[level]('connected', {
@@ -559,6 +563,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   private onDialFailure(reason: PikoError, result: DialResult): void {
     if (!this.isPermanentFailure(reason, result)) return this.retry(reason, result)
     this.state = { kind: 'closed' }
+    this.nodeWaitList.search.leave(this)
     this.options.logger?.error('refused by the server; giving up', {
       ...this.logFields,
       reason: describeError(reason),
@@ -665,6 +670,8 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     const { redialBackoff, nodeWaitList } = this
     const isSpare = this.siblingNodes.length > 0
     if (!result.needsOtherNode) {
+      // A node's refusal may apply only to this listener, which then cannot search for others.
+      if (result.isFromNode) nodeWaitList.search.leave(this)
       nodeWaitList.waitAfterFailure(this)
       // A listener that reaches no node is in an outage and keeps retrying fast, unless each
       // attempt costs a handshake on a metered link.
@@ -673,15 +680,23 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
         ? redialBackoff.nextRefusalDelayMs()
         : redialBackoff.nextFailureDelayMs()
     }
-    if (this.clusterNodeCount > this.siblingCount) return redialBackoff.nextSearchDelayMs(isSpare)
+    const hasOtherNode = this.clusterNodeCount > this.siblingCount
+    if (hasOtherNode && isSpare) return this.spareSearchDelayMs()
+    nodeWaitList.search.leave(this)
+    if (hasOtherNode) return redialBackoff.nextSearchDelayMs()
     return Math.max(
       nodeWaitList.waitForNewNode(this),
       isSpare ? redialBackoff.nextPollDelayMs() : 0,
     )
   }
 
-  private get logFields(): Record<string, string> {
-    return { 'endpoint-id': this.options.endpointId, url: redactUrl(this.options.url) }
+  private spareSearchDelayMs(): number {
+    const step = this.nodeWaitList.search.onMiss(this, this.siblingNodes, performance.now())
+    if (step === 'redial') return 0
+    if (step === 'search') return this.redialBackoff.nextSearchDelayMs(true)
+    // Few tunnels may hold duplicates, and the one that searches needs to.
+    this.retireOldSessions()
+    return this.redialBackoff.followerDelayMs()
   }
 
   /** Returns the dial result if `conn` is the tunnel's current session. */

@@ -1,4 +1,5 @@
 import type { Random } from '../../std/prng.ts'
+import { NodeSearch } from './node-search.ts'
 
 /** A tunnel that is waiting to dial again. */
 export interface NodeWaiter {
@@ -19,20 +20,24 @@ const DIALS_PER_SECOND = 5
 
 /**
  * To avoid a thundering herd, tunnels that are woken together spread their dials over WAKE_BASE_MS
- * plus WAKE_PER_TUNNEL_MS per tunnel.
+ * plus WAKE_PER_TUNNEL_MS per tunnel. The DialQueue slows them further if the nodes cannot keep up.
  */
-const WAKE_PER_TUNNEL_MS = 5
+const WAKE_PER_TUNNEL_MS = 1
 const WAKE_BASE_MS = 200
 
 /**
  * Coordinates a process's waiting tunnels, so that all of them benefit from what one dial
- * discovers. A tunnel waits for one of two reasons:
+ * discovers. A tunnel waits for one of three reasons:
  *
  * - Its listener already has a tunnel to every node. It waits until a node joins.
  * - It failed to reach a node. It backs off exponentially until any tunnel succeeds.
+ * - It reaches only nodes that its listener is already connected to. See NodeSearch.
  */
 export class NodeWaitList {
+  readonly search = new NodeSearch(getWakeWindowMs)
   private readonly waiters = new Set<NodeWaiter>()
+  /** A lower bound of the waiters' `siblingCount`, which saves a scan on every handshake. */
+  private siblingCountMin = Infinity
   private readonly failedWaiters = new Set<NodeWaiter>()
   /** Tunnels whose backoff was cut short and that have not failed since. */
   private readonly earlyWokenWaiters = new WeakSet<NodeWaiter>()
@@ -48,6 +53,7 @@ export class NodeWaitList {
    */
   waitForNewNode(waiter: NodeWaiter): number {
     this.waiters.add(waiter)
+    this.siblingCountMin = Math.min(this.siblingCountMin, waiter.siblingCount)
     const intervalMs = Math.max(POLL_INTERVAL_MS, (this.waiters.size * 1_000) / DIALS_PER_SECOND)
     return Math.round(intervalMs * (0.5 + this.random()))
   }
@@ -74,6 +80,8 @@ export class NodeWaitList {
       this.earlyWokenWaiters.add(waiter)
       waiter.onNodesReachable(getWakeWindowMs(failedWaiters.length))
     }
+    if (nodeCount <= this.siblingCountMin) return
+    this.siblingCountMin = nodeCount
     const waiters = [...this.waiters].filter(({ siblingCount }) => siblingCount < nodeCount)
     for (const waiter of waiters) {
       this.waiters.delete(waiter)

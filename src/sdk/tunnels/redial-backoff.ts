@@ -108,6 +108,11 @@ export class RedialBackoff {
     return this.withJitter(exponentialDelayMs(this.pollCount - 1, POLL_BACKOFF))
   }
 
+  /** Returns the delay while another tunnel searches. Only a fallback: see NodeSearch. */
+  followerDelayMs(): number {
+    return this.withJitter(DELAY_MAX_MS)
+  }
+
   /** Suspends the backoff while a node restarts: delays are random, and at most `delayMaxMs`. */
   expectRestart(delayMaxMs: number): void {
     this.nodeRestart = {

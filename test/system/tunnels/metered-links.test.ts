@@ -37,18 +37,18 @@ test('a spare tunnel in a long backoff reconnects as soon as a node joins', asyn
   await nodes[1].log.logged('upstream connected')
 })
 
-test('an agent that reaches only one of two nodes keeps few duplicate tunnels', async () => {
+test('an agent that reaches only one of two nodes runs one search for all its listeners', async () => {
   const [reachable, other] = await startCluster(2)
-  const endpointIds = Array.from({ length: 100 }, (_, i) => `e${i}`)
-  // The node with the most tunnels would refuse duplicates itself.
-  const flags = ['--connect.tunnels', '1']
-  await startAgentOf(other.addresses.upstream, { port: 1 }, { endpointIds, flags })
-  await other.log.logged('upstream connected', 100)
-  const options = { endpointIds: endpointIds.slice(0, 10), flags: ['--connect.tunnels', '2'] }
-  const agent = await startAgentOf(reachable.addresses.upstream, { port: 1 }, options)
-  await agent.log.logged('disconnected', 100)
-  const { log } = reachable
-  const openCount = log.count('upstream connected') - log.count('upstream disconnected')
-  // Each listener has one tunnel and at most one that is closing. Two also hold 12 duplicates.
-  expect(openCount).toBeLessThanOrEqual(2 * 10 + 2 * 12)
+  const targets = [reachable.addresses.upstream]
+  const balancer = await startBalancer(() => targets)
+  const endpointIds = Array.from({ length: 10 }, (_, i) => `e${i}`)
+  const flags = ['--connect.tunnels', '2']
+  const { log } = await startAgentOf(balancer, { port: 1 }, { endpointIds, flags })
+  await log.logged('disconnected', endpointIds.length + 5)
+  const misses = log.fieldsOf('disconnected').map((fields) => fields['endpoint-id'])
+  const redialled = new Set(misses.filter((id, i) => misses.indexOf(id) < i))
+  expect(redialled.size).toBe(1)
+
+  targets.push(other.addresses.upstream)
+  await other.log.logged('upstream connected', endpointIds.length)
 })
