@@ -21,12 +21,12 @@ test('CoarseTimer: fires once per second for each registered item', () => {
 
 test('CoarseTimer: ticks for different items are staggered across the second', () => {
   const timer = new CoarseTimer()
-  const members = Array.from({ length: 100 }, member)
+  const members = Array.from({ length: 640 }, member)
   for (const each of members) timer.add(each)
   const ticked = () => members.reduce((sum, { tick }) => sum + tick.mock.calls.length, 0)
-  for (let beat = 1; beat <= 20; beat++) {
-    vi.advanceTimersByTime(50)
-    expect(ticked()).toBe(beat * 5)
+  for (let beat = 1; beat <= 10; beat++) {
+    vi.advanceTimersByTime(100)
+    expect(ticked()).toBe(beat * 64)
   }
 })
 

@@ -340,7 +340,8 @@ export class Membership implements GossipContext {
 
   private schedule(): void {
     const delayMs = Math.max(0, this.runningComponents.gossiper.deadline - performance.now())
-    this.timer = setTimeout(() => this.tick(), delayMs)
+    // Node truncates the delay, and a tick that comes too early has to be repeated.
+    this.timer = setTimeout(() => this.tick(), Math.ceil(delayMs))
   }
 
   private tick(): void {
