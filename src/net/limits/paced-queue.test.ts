@@ -55,3 +55,15 @@ test.each([
   })
   expect(handled).toEqual(expected)
 })
+
+test('PacedQueue: handles batches of the configured size', () => {
+  const [handled, scheduled] = [[], []]
+  const queue = new PacedQueue(
+    (item) => handled.push(item),
+    (runBatch) => scheduled.push(runBatch),
+    { size: 6, gatherMsMax: 0 },
+  )
+  for (const item of 'abcdefg') queue.gather(item)
+  scheduled.shift()()
+  expect(handled.join('')).toBe('abcdef')
+})
