@@ -130,3 +130,10 @@ test('parseAgentAnnouncement: accepts 1024 characters and rejects 1025', () => {
     error: 'longer than 1024 characters',
   })
 })
+
+test('parseAgentAnnouncement: shares equal feature sets, but not with a malformed list', () => {
+  const { features } = parseAgentAnnouncement('features=(a b)')
+  expect(parseAgentAnnouncement('name="x", features=(a b)').features).toBe(features)
+  expect(parseAgentAnnouncement('features=()').features.size).toBe(0)
+  expect(parseAgentAnnouncement('features=("a b")')).toEqual({ error: 'features is malformed' })
+})

@@ -1,3 +1,4 @@
+import { BoundedMap } from '../std/bounded-map.ts'
 import { formatAffinityMode, NO_AFFINITY, parseAffinityMode } from './affinity-mode.ts'
 import type { AffinityMode } from './affinity-mode.ts'
 import { FEATURE_NAME, NO_FEATURES } from './features.ts'
@@ -156,11 +157,12 @@ export function parseAgentAnnouncement(
     return { error: `${MEMBER_NAMES[malformedKey] ?? malformedKey} is malformed` }
   const timeoutMs = members.get('timeout')?.value
   const claimedAtMs = members.get('claimed')?.value
-  return {
-    ...announcement,
-    ...(typeof timeoutMs === 'number' && { timeoutMs }),
-    ...(typeof claimedAtMs === 'number' && { claimedAtMs }),
-  } as AgentAnnouncement
+  // With a spread, V8 would give every announcement its own hidden class.
+  return Object.assign(
+    announcement,
+    typeof timeoutMs === 'number' && { timeoutMs },
+    typeof claimedAtMs === 'number' && { claimedAtMs },
+  ) as AgentAnnouncement
 }
 
 const MEMBER_NAMES: Readonly<Record<string, string>> = { listenerId: 'id' }
@@ -182,12 +184,18 @@ function readString(
   return typeof value === 'string' && isValid(value) ? value : undefined
 }
 
+/** Feature sets by their joined names. A fleet has few distinct sets, which its tunnels share. */
+const sharedFeatures = new BoundedMap<string, Features<AgentFeature>>(64)
+
 function readFeatures(member: DictionaryMember | undefined): Features<AgentFeature> | undefined {
   if (member === undefined) return NO_FEATURES
   const { value } = member
   if (!Array.isArray(value) || value.length > FEATURES_MAX) return undefined
-  const names = value.map((item: BareItem) => (item instanceof Token ? item.text : ''))
-  return names.every((name) => FEATURE_NAME.test(name)) ? new Set(names) : undefined
+  const names = value.map((item: BareItem) => (item instanceof Token ? item.text : '?'))
+  const key = names.join(' ')
+  if (!sharedFeatures.has(key) && names.every((name) => FEATURE_NAME.test(name)))
+    sharedFeatures.set(key, new Set(names))
+  return sharedFeatures.get(key)
 }
 
 function readNumber(

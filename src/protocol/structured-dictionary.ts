@@ -33,6 +33,8 @@ const STRING = /"((?:[ !#-[\]-~]|\\["\\])*)"/y
 const DISPLAY_STRING = /%"((?:[ !#$&-~]|%[0-9a-f]{2})*)"/y
 const BOOLEAN = /\?[01]/y
 
+const NO_PARAMETERS: ReadonlyMap<string, BareItem> = new Map()
+
 /** Parses a dictionary. Returns undefined if `text` is malformed. */
 export function parseDictionary(text: string): Dictionary | undefined {
   return new DictionaryParser(text).parse()
@@ -97,6 +99,7 @@ class DictionaryParser {
   }
 
   private parseParameters(): ReadonlyMap<string, BareItem> {
+    if (this.text[this.position] !== ';') return NO_PARAMETERS
     const parameters = new Map<string, BareItem>()
     while (this.consume(';')) {
       this.skip(' ')

@@ -1,4 +1,4 @@
-import { createHash, randomBytes } from 'node:crypto'
+import { hash, randomBytes } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 
 /** The only WebSocket protocol version (RFC 6455 §4.1). */
@@ -24,7 +24,7 @@ export function isHandshakeKey(text: string | undefined): text is string {
 
 /** Computes the `Sec-WebSocket-Accept` value for a key. */
 export function computeAcceptValue(key: string): string {
-  return createHash('sha1').update(`${key}${WEBSOCKET_GUID}`).digest('base64')
+  return hash('sha1', `${key}${WEBSOCKET_GUID}`, 'base64')
 }
 
 /** Whether the headers request or confirm a WebSocket upgrade (RFC 6455 §4.2.1). */

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { shapeValidator, tryParseJson } from '../../std/shape.ts'
 
 /** What an agent gives the client end of a new connection, in the `ticket` frame. */
@@ -64,7 +64,7 @@ const ATTEMPT_PATTERN = /^([\da-f]{32})\.([\da-f]{32})\.(\d{1,15})$/
 
 /** Derives a listener's public address from its private key (RESUME_KEY_HEADER). */
 export function toListenerAddress(key: string): string {
-  return createHash('sha256').update(key).digest('hex').slice(0, 32)
+  return hash('sha256', key).slice(0, 32)
 }
 
 /** Encodes the request as JSON after a 16-bit length. */

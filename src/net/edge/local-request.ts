@@ -36,7 +36,8 @@ export function toNodeJsRequestHead({ head, socket }: ClientRequest) {
 /** A well-formed request that Piko handles itself. Its properties mirror those of node:http. */
 export class LocalRequest {
   private readonly request: ClientRequest
-  private readonly abortController = new AbortController()
+  /** Created on first use, because creating and aborting a signal is slow. */
+  private abortController: AbortController | undefined = undefined
   private readonly bodyTimer: NodeJS.Timeout | undefined
   readonly method: string
   /** The request target in origin-form, or `*` for OPTIONS. */
@@ -47,6 +48,8 @@ export class LocalRequest {
   readonly socket: Socket
   /** Whether the client requests a protocol upgrade. */
   readonly isUpgrade: boolean
+  /** True once the response is sent, the request is rejected, or the client disconnects. */
+  isDone = false
 
   /** `bodyTimeoutMs` is the timeout for receiving the body. */
   constructor(request: ClientRequest, url: string, bodyTimeoutMs: number) {
@@ -67,8 +70,10 @@ export class LocalRequest {
     })
   }
 
-  /** Aborted once the response is sent, the request is rejected, or the client disconnects. */
+  /** Aborted once `isDone` is true. */
   get signal(): AbortSignal {
+    this.abortController ??= new AbortController()
+    if (this.isDone) this.abortController.abort()
     return this.abortController.signal
   }
 
@@ -77,7 +82,7 @@ export class LocalRequest {
    */
   async readBody(bytesMax: number): Promise<Buffer | 'too-large' | 'cut'> {
     const { body, expectation, response } = this.request
-    if (this.signal.aborted) return 'cut'
+    if (this.isDone) return 'cut'
     if (expectation === 'continue') {
       response.informational({ status: 100, reason: 'Continue', minorVersion: 1, headers: [] })
     }
@@ -102,7 +107,7 @@ export class LocalRequest {
     clearTimeout(this.bodyTimer)
     if (!body.isComplete) body.discard()
     if ('stream' in reply) void this.stream(reply)
-    else if (!this.signal.aborted) response.sendReply(reply)
+    else if (!this.isDone) response.sendReply(reply)
   }
 
   /** Sends `reply` unless a response has already started, and closes the connection. */
@@ -114,7 +119,8 @@ export class LocalRequest {
 
   private onClientDone(): void {
     clearTimeout(this.bodyTimer)
-    this.abortController.abort()
+    this.isDone = true
+    this.abortController?.abort()
   }
 
   private onBodyTimeout(): void {
@@ -123,7 +129,7 @@ export class LocalRequest {
 
   private async stream({ status, headers, stream, byteCount }: StreamedReply): Promise<void> {
     const { response } = this.request
-    if (this.signal.aborted) return void stream.destroy()
+    if (this.isDone) return void stream.destroy()
     this.signal.addEventListener('abort', () => stream.destroy())
     let onDrained = (): void => {}
     response.attach({ drained: () => onDrained(), closed: () => {} })

@@ -162,7 +162,7 @@ export class LocalServer {
   }
 
   private async serve(request: LocalRequest): Promise<void> {
-    if (request.signal.aborted) return
+    if (request.isDone) return
     const reply = await this.options.handler.respond(request)
     if (reply !== undefined) request.reply(reply)
   }

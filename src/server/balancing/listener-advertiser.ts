@@ -105,7 +105,7 @@ export class ListenerAdvertiser {
     const mode = affinity.kind === 'none' ? '' : formatAffinityMode(affinity)
     const isNetwork = canDialTargets === true
     return {
-      ...DEFAULT_TRAITS,
+      labels: DEFAULT_TRAITS.labels,
       affinity: mode,
       weight,
       priority,

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { SYSTEM_TIMERS, type Timers } from '../../net/loop/timers.ts'
 import { getSequenceNumber, type NewEvent, type PikoEvent } from './event.ts'
 
@@ -8,8 +8,8 @@ const ID_LENGTH = 22
 
 /** Derives a deterministic event id. The same `parts` give the same id on every node. */
 export function deriveEventId(...parts: readonly string[]): string {
-  const hash = createHash('sha256').update(JSON.stringify(parts)).digest('base64url')
-  return `evt_${hash.slice(0, ID_LENGTH)}`
+  const digest = hash('sha256', JSON.stringify(parts), 'base64url')
+  return `evt_${digest.slice(0, ID_LENGTH)}`
 }
 
 /**

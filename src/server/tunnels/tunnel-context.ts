@@ -5,6 +5,7 @@ import type { Metrics } from '../../metrics/metrics.ts'
 import type { MuxSharedState } from '../../mux/mux-connection.ts'
 import type { Transport } from '../../mux/transport.ts'
 import { formatHostPort } from '../../std/host-port.ts'
+import { mergeObjects } from '../../std/merge-objects.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream } from '../../yamux/session.ts'
 import type { ExceededLimits } from '../limits/exceeded-limits.ts'
@@ -159,11 +160,11 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler, UpdateStatu
       grant: registration.grant,
     })
     tunnels.add(this.tunnel, registration.wantsMoreNodes && isMakeBeforeBreak)
-    logger.info('upstream connected', {
-      ...this.logFields,
-      ...toAgentLogFields(announcement),
-      host: registration.dialedHost ?? '',
-    })
+    const hostField = { host: registration.dialedHost ?? '' }
+    logger.info(
+      'upstream connected',
+      mergeObjects(this.logFields, toAgentLogFields(announcement), hostField),
+    )
     nameWarnings.onRegistered(routeKey, endpointId, this.logFields)
     this.publish(registration)
   }

@@ -1,6 +1,6 @@
-import { randomBytes } from 'node:crypto'
 import { parseLostTunnels, parseTunnelKey, type LostTunnel } from '../../protocol/lost-tunnels.ts'
 import { createCallHandler, defineCall, type CallHandler, type Calls } from '../rpc/call.ts'
+import { randomHex } from './random-hex.ts'
 import type { Tunnel } from './tunnel.ts'
 
 /** Limits that keep a reconnect storm from crowding out other RPCs. Excess reports are dropped. */
@@ -15,7 +15,7 @@ const CLOSE_CALL = defineCall<string, null>({
 })
 
 export function newTunnelKey(): string {
-  return randomBytes(16).toString('hex')
+  return randomHex(16)
 }
 
 /**

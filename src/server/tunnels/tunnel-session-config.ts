@@ -32,6 +32,14 @@ export function buildTunnelSessionConfig(
     budget,
     peerSupportsHalfClose: false,
     rttIntervalMs: RTT_INTERVAL_MS,
+    // Each tunnel overrides these. If it added them to its copy instead, V8 would give every copy
+    // its own hidden class, and reading the settings would miss the inline caches.
+    idleKeepAliveIntervalMs: undefined,
+    peerSupportsGracefulClose: false,
+    peerSupportsResetText: false,
+    peerSupportsResetCodes: false,
+    peerSupportsSignals: false,
+    peerSupportsOutageReports: false,
   } as const
   const pikoConfig = {
     ...FAST_KEEP_ALIVE.server,

@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto'
 import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
 import { TunnelSignal } from '../../protocol/tunnel-signal.ts'
 import type { Grant } from '../../auth/grant.ts'
@@ -17,6 +16,7 @@ import { YamuxError } from '../../yamux/errors.ts'
 import { GoAwayCode } from '../../yamux/frame.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import type { LocalUpstream, StreamKind } from '../upstreams/upstream.ts'
+import { randomHex } from './random-hex.ts'
 import type { TunnelSessionConfig } from './tunnel-session-config.ts'
 import type { UpdateStatusReceiver } from './update-status-receiver.ts'
 import { isSlowKeepAlive } from '../../protocol/idle-keep-alive.ts'
@@ -156,7 +156,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   readonly updates: UpdateStatusReceiver | undefined
   readonly openedAtMs = performance.now()
   /** The tunnel id, unique across the cluster. */
-  readonly id = randomBytes(ID_BYTES).toString('hex')
+  readonly id = randomHex(ID_BYTES)
   /**
    * When the current token expires (Unix time in ms). Updated on renewal, together with `grant`.
    */
@@ -189,8 +189,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   constructor(transport: Transport, handler: TunnelHandler, options: TunnelOptions) {
     const { runtime, routeKey, remoteAddress, requests, isMakeBeforeBreak, config } = options
     this.announcement = options.announcement
-    this.listenerId =
-      options.announcement.listenerId || randomBytes(LISTENER_ID_BYTES).toString('hex')
+    this.listenerId = options.announcement.listenerId || randomHex(LISTENER_ID_BYTES)
     this.resumeAddress = options.resumeAddress
     this.updates = options.updates
     this.routeKey = routeKey

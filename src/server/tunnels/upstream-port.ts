@@ -25,12 +25,14 @@ import type { PortTlsConfig } from '../../net/edge/socket-server.ts'
 import { type LocalReply, requestError } from '../../net/http/local-reply.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { isDownloadPath, isEnrollmentPath } from '../../net/http/port-routes.ts'
+import { type BatchLimits, PacedQueue } from '../../net/limits/paced-queue.ts'
 import type { InFlightWork } from '../../net/loop/serving-drain.ts'
 import { markTransferred } from '../../net/socket/moved-connection.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import { formatDuration } from '../../std/duration.ts'
 import type { ReceiveBudget } from '../../std/receive-budget.ts'
 import type { HostPort } from '../../std/host-port.ts'
+import { mergeObjects } from '../../std/merge-objects.ts'
 import { RepeatFilter } from '../../std/repeat-filter.ts'
 import { acceptWebSocket } from '../../websocket/accept.ts'
 import type { SessionConfig } from '../../yamux/config.ts'
@@ -162,6 +164,9 @@ const TRACKED_REFUSALS_MAX = 1_000
 /** Client-supplied strings are truncated to this length in logs. */
 const LOGGED_LENGTH_MAX = 100
 
+/** A full batch of handshakes delays requests by a few milliseconds. */
+const HANDSHAKE_BATCH: BatchLimits = { size: 16, gatherMsMax: 20 }
+
 /**
  * The upstream port. Listeners open a WebSocket for their endpoint, and each is registered as an
  * upstream for the lifetime of its tunnel.
@@ -195,6 +200,11 @@ export class UpstreamPort {
   private readonly loggedRefusals = new RepeatFilter(REFUSAL_LOG_INTERVAL_MS, TRACKED_REFUSALS_MAX)
   private readonly loadShedder: DialLoadShedder
   private readonly handshake: Handshake
+  private readonly handshakeQueue = new PacedQueue<() => void>(
+    (complete) => complete(),
+    setImmediate,
+    HANDSHAKE_BATCH,
+  )
   private readonly host: TunnelContext
   private readonly announcements: AgentAnnouncements
   private readonly messageBytesMax: number
@@ -404,18 +414,16 @@ export class UpstreamPort {
   }
 
   private handleHandshake(request: LocalRequest, address: string): undefined {
-    const { socket, signal, isUpgrade } = request
+    const { socket, isUpgrade } = request
     const isAdditionalTunnel = isUpgrade && this.placement.isAdditionalTunnel(request.headers)
     if (isAdditionalTunnel && this.loadShedder.isShedding(performance.now())) {
       this.exceededLimits.record('dials', address)
       this.refuse(request, SHED_ERROR, address)
       return
     }
-    // Wait one event-loop iteration to detect abandoned handshakes. If the listener gave up while
-    // its connection was queued, the FIN is read only after the request.
-    afterNextPoll(() => {
+    const complete = (): void => {
       void whenResolved(this.handshake.authorize(request, address), (authorizedListener) => {
-        if (socket.destroyed || signal.aborted) return
+        if (socket.destroyed || request.isDone) return
         if (this.guard.closeIfBadTokenFlood(socket, authorizedListener, address)) return
         if ('error' in authorizedListener) return this.refuse(request, authorizedListener, address)
         if (!isUpgrade) return this.refuse(request, WEBSOCKET_REQUIRED_ERROR, address)
@@ -423,7 +431,10 @@ export class UpstreamPort {
         if (socket.readableEnded) socket.destroy()
         else this.open(request, authorizedListener, address)
       })
-    })
+    }
+    // Wait one event-loop iteration to detect abandoned handshakes. If the listener gave up while
+    // its connection was queued, the FIN is read only after the request.
+    afterNextPoll(() => this.handshakeQueue.gather(complete))
   }
 
   private open(
@@ -456,22 +467,22 @@ export class UpstreamPort {
       ...hostsWithoutCertificate.map(({ notice }) => notice),
     ]
     const key = newTunnelKey()
-    const headers = {
-      ...this.placement.headers(),
-      ...(announcement.features.has('outlasts-outages') && {
+    const headers = mergeObjects(
+      this.placement.headers(),
+      announcement.features.has('outlasts-outages') && {
         [TUNNEL_KEY_HEADER]: key,
         [OBSERVED_IP_HEADER]: getObservedIp(request, address),
-      }),
-      ...this.announcements.responseHeaders(announcement),
-      ...buildNoticeHeader(announcement, warnings),
-      ...this.publicUrls.buildHeader(registration, uncertifiedHosts),
-      ...this.endpointMachines.buildHeader(routeKey, announcement),
-      ...(keepAliveMs !== undefined && { [KEEP_ALIVE_HEADER]: String(keepAliveMs) }),
-      ...(registration.supportsTokenRenewal &&
+      },
+      this.announcements.responseHeaders(announcement),
+      buildNoticeHeader(announcement, warnings),
+      this.publicUrls.buildHeader(registration, uncertifiedHosts),
+      this.endpointMachines.buildHeader(routeKey, announcement),
+      keepAliveMs !== undefined && { [KEEP_ALIVE_HEADER]: String(keepAliveMs) },
+      registration.supportsTokenRenewal &&
         Number.isFinite(registration.expiresAtMs) && {
           [RENEW_IN_HEADER]: String(getRenewalDelayMs(registration)),
-        }),
-    }
+        },
+    )
     const head = this.server.handOver(request)
     const { messageBytesMax } = this
     acceptWebSocket(request, { socket, head, headers, messageBytesMax }, (transport) =>
