@@ -52,7 +52,7 @@ export function getHint(reason: PikoError, credentials: Credentials): string | u
   const { token, tenantId, endpointId, tokenFile } = credentials
   const source = tokenFile ?? 'connect.token'
   const tenantSource = tokenFile === undefined ? 'connect.tenant_id' : 'the tenant'
-  const claims: UnverifiedClaims = unverifiedClaims(token)
+  const getClaims = (): UnverifiedClaims => unverifiedClaims(token)
   const code = reason.serverCode as ServerErrorCode | undefined
   if (credentials.isEnrolled === true && code !== 'unknown-tenant') {
     if (code !== 'endpoint-not-permitted') return undefined
@@ -65,20 +65,22 @@ export function getHint(reason: PikoError, credentials: Credentials): string | u
     case 'missing-authorization':
       return 'set connect.token or connect.token_file'
     case 'invalid-token':
-      return explainInvalidToken(claims, source)
+      return explainInvalidToken(getClaims(), source)
     case 'revoked-token':
       return `an operator has revoked ${source}; replace it`
     case 'unmapped-token':
       return `no mapping matches the claims of ${source}; add one to auth.issuers on the server`
     case 'expired-token':
-      return `${source} expired${formatClaimTime(' at ', claims.exp)}; replace it`
+      return `${source} expired${formatClaimTime(' at ', getClaims().exp)}; replace it`
     case 'unknown-tenant':
       return tenantId === ''
         ? 'set connect.tenant_id: the server requires a tenant'
         : `${tenantSource} is ${JSON.stringify(tenantId)}, which the server does not recognize` +
-            describeTokenTenant(claims)
+            describeTokenTenant(getClaims())
     case 'endpoint-not-permitted':
-      return `${source} does not permit ${JSON.stringify(endpointId)}${describePermissions(claims)}`
+      return (
+        `${source} does not permit ${JSON.stringify(endpointId)}` + describePermissions(getClaims())
+      )
     case 'host-not-permitted':
       return HOST_HINT
     case 'http-only-endpoint':

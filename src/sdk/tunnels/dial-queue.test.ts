@@ -1,6 +1,12 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { CONCURRENT_DIALS_MAX, DialQueue, SLOT_TIMEOUT_MS, type QueuedDial } from './dial-queue.ts'
+import {
+  CONCURRENT_DIALS_MAX,
+  DialQueue,
+  REFILL_DELAY_MS,
+  SLOT_TIMEOUT_MS,
+  type QueuedDial,
+} from './dial-queue.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -41,7 +47,17 @@ test('DialQueue: a dial over the concurrency limit waits until a running dial fi
   for (const name of ['a', 'b']) full.add(name, true)
   expect(full.dialled).toEqual([])
   await full.end(1)
+  await vi.advanceTimersByTimeAsync(REFILL_DELAY_MS)
   expect(full.dialled).toEqual(['a'])
+})
+
+test('DialQueue: queued dials start in a batch as soon as half of the slots are free', async () => {
+  const full = new FullQueue()
+  await full.end(CONCURRENT_DIALS_MAX / 2 - 1)
+  for (let i = 0; i < CONCURRENT_DIALS_MAX; i++) full.add('waits', true)
+  expect(full.dialled).toHaveLength(0)
+  await full.end(1)
+  expect(full.dialled).toHaveLength(CONCURRENT_DIALS_MAX / 2)
 })
 
 test('DialQueue: a listener with no open tunnel dials first, even if its dial was originally queued with low priority', async () => {

@@ -12,6 +12,12 @@ export const CONCURRENT_DIALS_MAX = 64
  */
 export const SLOT_TIMEOUT_MS = 2_000
 
+/**
+ * Once all slots are taken, dials resume when half are free, or this long after the first is. A
+ * batch costs agents and nodes less CPU time than one dial per freed slot.
+ */
+export const REFILL_DELAY_MS = 200
+
 /** A tunnel that is queued for a dial slot. */
 export interface QueuedDial {
   /**
@@ -37,6 +43,8 @@ interface ServerQueue {
   readonly failedSlotReleases: Set<() => void>
   /** Set while dials are paused for listeners that already have a tunnel. */
   pauseTimer: NodeJS.Timeout | undefined
+  /** Set while free slots are being collected for the next batch. */
+  refillTimer: NodeJS.Timeout | undefined
 }
 
 /**
@@ -59,7 +67,7 @@ export class DialQueue {
   private readonly queues = new Map<string, ServerQueue>()
 
   /**
-   * Queues a tunnel's dial, which starts immediately if a slot is free. `isFirst` gives it
+   * Queues a tunnel's dial, which starts at once unless the queue is busy. `isFirst` gives it
    * priority, and means that its listener has no open tunnel. Adding a queued tunnel again updates
    * its priority.
    */
@@ -98,13 +106,14 @@ export class DialQueue {
       inFlightCount: 0,
       failedSlotReleases: new Set(),
       pauseTimer: undefined,
+      refillTimer: undefined,
     }
     this.queues.set(origin, queue)
     return queue
   }
 
   private dispatch(origin: string, queue: ServerQueue): void {
-    while (queue.inFlightCount < CONCURRENT_DIALS_MAX) {
+    while (queue.refillTimer === undefined && queue.inFlightCount < CONCURRENT_DIALS_MAX) {
       const candidates =
         queue.first.size > 0 || queue.pauseTimer !== undefined ? queue.first : queue.additional
       const [tunnel] = candidates
@@ -117,6 +126,18 @@ export class DialQueue {
     if (queue.inFlightCount === 0 && queue.pauseTimer === undefined) this.queues.delete(origin)
   }
 
+  private onSlotReleased(origin: string, queue: ServerQueue): void {
+    const refill = (): void => {
+      clearTimeout(queue.refillTimer)
+      queue.refillTimer = undefined
+      this.dispatch(origin, queue)
+    }
+    if (queue.inFlightCount === CONCURRENT_DIALS_MAX)
+      queue.refillTimer = setTimeout(refill, REFILL_DELAY_MS).unref()
+    queue.inFlightCount -= 1
+    if (queue.inFlightCount <= CONCURRENT_DIALS_MAX / 2) refill()
+  }
+
   private startDial(origin: string, queue: ServerQueue, tunnel: QueuedDial): void {
     let hasSlot = true
     const releaseSlot = (): void => {
@@ -124,8 +145,7 @@ export class DialQueue {
       hasSlot = false
       clearTimeout(slotTimer)
       queue.failedSlotReleases.delete(releaseSlot)
-      queue.inFlightCount -= 1
-      this.dispatch(origin, queue)
+      this.onSlotReleased(origin, queue)
     }
     const slotTimer = setTimeout(releaseSlot, SLOT_TIMEOUT_MS).unref()
     queue.inFlightCount += 1
