@@ -177,10 +177,10 @@ export class PooledSocket implements Flushable {
     assert(socket !== undefined, 'only a connected socket can be detached')
     this.user = undefined
     this.writeHeldHead()
-    // Remove the overrides installed by `deferWriteErrors`, so that the new owner sees write
-    // errors.
-    Reflect.deleteProperty(socket, '_write')
-    Reflect.deleteProperty(socket, '_writev')
+    // Undo `deferWriteErrors`, so that the new owner sees write errors. Deleting the overrides
+    // would put the socket in V8's dictionary mode, which slows down every read and write.
+    const prototype = Object.getPrototypeOf(socket) as Record<'_write' | '_writev', unknown>
+    Object.assign(socket, { _write: prototype._write, _writev: prototype._writev })
     this.removeListeners(socket)
     return socket
   }
