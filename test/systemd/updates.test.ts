@@ -140,6 +140,20 @@ describe.concurrent('agent updates', () => {
     await device.expectUpdate(NEW_VERSION)
   })
 
+  test('a trial is rolled back if the new version hangs, or someone stops the service', async () => {
+    const device = await fleet.addDevice('hung')
+    await device.install('--update-key update.pub --grace-period 1s')
+    await device.must(`systemctl start --no-block piko-update@app; ${UNTIL_TRIAL}
+      systemctl stop piko-agent@app; flock /run/piko-install.lock true`)
+    expect((await device.run('systemctl is-active piko-agent@app')).output).toBe('inactive')
+    expect(device.readStatus().failure.reason).toBe('interrupted')
+    await device.must('systemctl start piko-agent@app')
+    const hang = 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)'
+    device.setFault(inService(`setInterval(() => ${hang}, 8000)`))
+    expect(await device.update()).toContain('was restored')
+    expect(await device.untilRunning()).toBe(VERSION)
+  })
+
   test('the timer repairs a crashing agent, through its HTTP proxy', async () => {
     const device = await fleet.addDevice('proxied')
     const proxy = createServer().on('connect', (_request, socket) => {

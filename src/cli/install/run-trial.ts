@@ -6,10 +6,14 @@ import type { ServiceNames } from './service-names.ts'
 import type { InstallPlan } from './service-plan.ts'
 import {
   applySteps,
+  getUnitState,
+  isHung,
   readUnitLog,
   type RestartOptions,
   restartUnit,
+  START_TIME_PROPERTY,
   type StartOutcome,
+  wasStopped,
 } from './systemd.ts'
 import { cancelTrialGuard, startTrialGuard } from './trial-guard.ts'
 
@@ -37,6 +41,8 @@ export interface TrialResult {
   readonly outcome: StartOutcome
   /** How the previous installation started, after a rollback. */
   readonly restoredOutcome?: StartOutcome
+  /** Whether someone stopped the service during the trial. It then stays stopped. */
+  readonly isStopped?: boolean
   /** Set if one of the installer's own steps failed. */
   readonly error?: unknown
 }
@@ -59,18 +65,24 @@ export async function runTrial(trial: Trial, context: CommandContext): Promise<T
 }
 
 async function startAndCommit(
-  { names: { unit }, plan, restart }: Trial,
+  { names: { unit, program }, plan, restart }: Trial,
   context: CommandContext,
 ): Promise<TrialResult> {
   applySteps(plan.trial)
   const startMs = Date.now()
+  const previousStartTime = getUnitState(unit)[START_TIME_PROPERTY]
   const settleMs = plan.rollback && UPGRADE_SETTLE_MS
-  const outcome = await restartUnit(unit, { ...restart, settleMs })
+  let outcome = await restartUnit(unit, { ...restart, settleMs })
+  const isRunning = outcome === 'ready' || outcome === 'waiting'
+  if (isRunning && program === 'agent' && (await isHung(unit))) outcome = 'failed'
   if (outcome !== 'ready') context.warn(`${readUnitLog(unit, startMs)}\n\n`)
   const canUndo = (plan.rollback ?? plan.discard) !== undefined
   const isCommitted = outcome === 'ready' || outcome === 'waiting' || !canUndo
   if (isCommitted) applySteps(plan.commit)
-  return { isCommitted, outcome }
+  // A unit that systemd could not start at all is also inactive, but has no new start time.
+  const hasStarted = getUnitState(unit)[START_TIME_PROPERTY] !== previousStartTime
+  const isStopped = !isCommitted && program === 'agent' && hasStarted && (await wasStopped(unit))
+  return { isCommitted, outcome, isStopped }
 }
 
 async function undo(
@@ -82,6 +94,10 @@ async function undo(
   if (plan.rollback === undefined) {
     const failure = result.outcome === 'refused' ? 'was refused' : 'did not start'
     context.warn(`piko: ${unit} ${failure}, for the reason above. It was not installed.\n`)
+    return result
+  }
+  if (result.isStopped === true) {
+    context.warn(`piko: ${unit} was stopped. The previous installation was restored.\n`)
     return result
   }
   const restoredOutcome = await restartUnit(unit, { optionalEndpoints })

@@ -28,6 +28,8 @@ const SETTLE_MS = 2_000
 const REFUSED_MS = 3_000
 /** How long an agent's restart may take, in addition to its stop timeout. */
 const RESTART_TIMEOUT_MS = 15 * 60_000
+const HANG_TIMEOUT_MS = 20_000
+export const START_TIME_PROPERTY = 'ExecMainStartTimestampMonotonic'
 const POLL_MS = 200
 const RUNNING_STATES = /^(running|reload)/
 const LOG_TAIL_LINES = 20
@@ -95,7 +97,7 @@ export function getUnitState(unit: string): Readonly<Record<string, string | und
   const showCommand = [
     'systemctl',
     'show',
-    '--property=Type,SubState,StatusText,InvocationID,MainPID,Environment',
+    `--property=Type,SubState,StatusText,InvocationID,MainPID,Environment,${START_TIME_PROPERTY}`,
     unit,
   ]
   return parseProperties(runCommand(showCommand))
@@ -175,6 +177,31 @@ export async function restartUnit(unit: string, options: RestartOptions): Promis
     if (lastDisconnectedMs >= RECONNECT_TIMEOUT_MS) return 'disconnected'
     if (elapsedMs >= Math.max(CONNECT_TIMEOUT_MS, lastDisconnectedMs + settleMs)) return 'waiting'
   }
+}
+
+/**
+ * Whether the unit's main thread hangs. It has timers, so it normally goes to sleep several times a
+ * second. systemd cannot tell, because it keeps the last status that the service sent.
+ */
+export async function isHung(unit: string): Promise<boolean> {
+  const path = `/proc/${getUnitState(unit)['MainPID']}/status`
+  const countSleeps = (): number =>
+    Number(/^voluntary_ctxt_switches:\s*(\d+)/m.exec(String(machine.read(path)))?.[1] ?? 0)
+  const initialCount = countSleeps()
+  // Some container runtimes do not count.
+  if (initialCount === 0) return false
+  const deadlineMs = performance.now() + HANG_TIMEOUT_MS
+  for (; performance.now() < deadlineMs; await wait(POLL_MS))
+    if (countSleeps() > initialCount) return false
+  return true
+}
+
+/** Whether someone has stopped the unit. During a restart, it is `dead` only for a moment. */
+export async function wasStopped(unit: string): Promise<boolean> {
+  const isIn = (state: string): boolean => getUnitState(unit)['SubState'] === state
+  const deadlineMs = performance.now() + RESTART_TIMEOUT_MS
+  while (isIn('stop-sigterm') && performance.now() < deadlineMs) await wait(POLL_MS)
+  return isIn('dead') && wait(SETTLE_MS).then(() => isIn('dead'))
 }
 
 /**

@@ -77,7 +77,9 @@ export const COMMANDS: readonly Command[] = [
   }),
   actionCommand('pause', 'paused', {
     summary: 'Stop offering the update to a group',
-    description: 'Updates that have already started continue.',
+    description:
+      'A device that is already testing the new version continues. Setting a rollout to another ' +
+      'version ends its pause.',
   }),
   actionCommand('resume', 'resumed', { summary: 'Resume a paused rollout' }),
   actionCommand('retry', 'will be retried on the devices where it failed', {

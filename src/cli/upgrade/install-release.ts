@@ -106,12 +106,18 @@ export async function activateRelease(
 }
 
 /** Blames the new version only if the previous one did better after the rollback. */
-export function explainRollback({ outcome, restoredOutcome, error }: TrialResult): UpgradeError {
+export function explainRollback({
+  outcome,
+  restoredOutcome,
+  isStopped,
+  error,
+}: TrialResult): UpgradeError {
+  if (isStopped === true) return new UpgradeError('interrupted', 'someone stopped the service')
   if (error !== undefined) return new UpgradeError('install', 'a step failed', { cause: error })
   if (outcome === 'failed') {
     return restoredOutcome === 'failed'
       ? new UpgradeError('inconclusive', 'neither the new nor the previous version starts')
-      : new UpgradeError('crashed', 'the new version exited or did not start')
+      : new UpgradeError('crashed', 'the new version exited, hung or did not start')
   }
   if (restoredOutcome !== 'ready' && restoredOutcome !== 'waiting')
     return new UpgradeError('inconclusive', 'neither the new nor the previous version connects')

@@ -104,7 +104,8 @@ export class RolloutView {
     if (signers.length > 0 && rejecting.length > 0) {
       yield (
         `${countDevices(rejecting)} of ${progress.total} devices will reject ` +
-          `${rollout.version}, because they pin none of its signing keys (${signers.join(', ')})`
+          `${rollout.version}, because they pin no key with an unexpired signature ` +
+          `(${signers.join(', ')})`
       )
     }
   }
