@@ -28,6 +28,7 @@ vi.setConfig({ maxConcurrency: 8, testTimeout: 600_000 })
 const inService = (code: string) => `if (process.env.NOTIFY_SOCKET) {${code}}`
 const CRASH = inService('setInterval(() => process.exit(1), 4000)')
 const NEVER_CONNECT = inService(`process.argv.push('--connect.url=https://127.0.0.1:1')`)
+const HANG = 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)'
 const LEAVE_TRACE = `fs.writeFileSync('/tmp/ran', '')`
 const UNTIL_TRIAL = `until pgrep -u piko-agent-app -f 'app[.]b/piko'; do sleep 0.5; done`
 const KILL_DEVICE_COUNT = 3
@@ -148,8 +149,7 @@ describe.concurrent('agent updates', () => {
     expect((await device.run('systemctl is-active piko-agent@app')).output).toBe('inactive')
     expect(device.readStatus().failure.reason).toBe('interrupted')
     await device.must('systemctl start piko-agent@app')
-    const hang = 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)'
-    device.setFault(inService(`setInterval(() => ${hang}, 8000)`))
+    device.setFault(inService(`setInterval(() => ${HANG}, 8000)`))
     expect(await device.update()).toContain('was restored')
     expect(await device.untilRunning()).toBe(VERSION)
   })
@@ -175,9 +175,7 @@ describe.concurrent('agent updates', () => {
     const device = await fleet.addDevice('interrupted')
     await device.install()
     const startTrial = `systemctl start --no-block piko-update@app; ${UNTIL_TRIAL}`
-    device.setFault(
-      inService('setInterval(() => {}, 1000); chunks.set("./main.js", [0, "()=>{//}"])'),
-    )
+    device.setFault(inService(HANG))
     await device.must(`${startTrial}; systemctl kill --signal KILL piko-update@app`)
     expect(await device.untilRunning()).toBe(VERSION)
     device.setFault(NEVER_CONNECT)

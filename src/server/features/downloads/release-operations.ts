@@ -113,8 +113,9 @@ const publishRelease = operation({
       checkManifest(manifest, builds) ?? checkSize([jws, ...others.map((other) => other.jws)])
     if (error !== undefined) return error
     const changed = records.get(RELEASE_SIGNATURE, key)?.value.jws !== jws
-    const expiresAtMs = manifest.exp * 1_000 + EXPIRED_RETENTION_MS
-    const result = await records.put(RELEASE_SIGNATURE, key, { jws }, expiresAtMs)
+    const endsAtMs = manifest.exp * 1_000
+    const expiresAtMs = endsAtMs + EXPIRED_RETENTION_MS
+    const result = await records.put(RELEASE_SIGNATURE, key, { jws, endsAtMs }, expiresAtMs)
     const warning = describeUnsignedFiles(manifest, builds)
     const warned = withWarning(withWarning(result, warning), describeKeyConflict(manifest, others))
     return { ...describeRelease(signature), changed, ...warned }

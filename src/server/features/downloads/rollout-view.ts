@@ -96,6 +96,15 @@ export class RolloutView {
       )
     } else if (rollout.percent > 0 && progress.selected === 0 && progress.updated < progress.total)
       yield `${rollout.percent}% selects no device of the group's ${progress.total}`
+    const newer = cohorts.filter(
+      (cohort) => cohort.version !== rollout.version && !needsUpdate(cohort, rollout),
+    )
+    if (newer.length > 0) {
+      yield (
+        `${countDevices(newer)} of ${progress.total} devices run a version newer than ` +
+          `${rollout.version}; they count as updated, and will not downgrade`
+      )
+    }
     const signers = listSignatures(this.services.records, rollout.version)
       .filter(({ manifest }) => !isExpired(manifest))
       .map(({ keyFingerprint }) => keyFingerprint)

@@ -10,7 +10,8 @@ import type { RecordStore } from '../../records/record-store.ts'
 /** A signed release manifest, keyed by `<version>/<key fingerprint>`. Signatures are public. */
 export const RELEASE_SIGNATURE = defineRecordKind({
   name: 'release-signature',
-  parse: shapeValidator({ jws: 'text' }),
+  // The audit log shows `endsAtMs` as the expiry, because the record outlives the signature.
+  parse: shapeValidator({ jws: 'text', endsAtMs: 'integer?' }),
   budget: 256,
 })
 
