@@ -195,3 +195,15 @@ test('failed and stalled updates are reported, but a finished rollout is not', a
   await piko('rollout pause canary')
   await expectProblems()
 })
+
+test('a rollout warns that a newer device will not downgrade', async () => {
+  const { node, piko, publish, release, api } = await start()
+  const newBundle = join(release.dir, 'new.cjs')
+  writeFileSync(newBundle, readFileSync(BUNDLE, 'utf8').replaceAll(`"${VERSION}"`, '"99.0.0"'))
+  const url = `https://${formatHostPort(node.addresses.upstream)}`
+  const flags = [`--connect.url=${url}`, `--connect.tls.root-cas=${ca.cert}`]
+  startUpdatingAgent('pump-1', flags, STATUS, newBundle)
+  await eventually(async () => expect((await api.get('listAgents')).total).toBe(1))
+  await publish()
+  expect((await piko('rollout set canary --percent 100')).stderr).toContain('will not downgrade')
+})

@@ -49,7 +49,7 @@ test('piko forward stdio loads no server, agent or YAML code', async () => {
   void service.connection().then(({ socket }) => socket.end('hi\n'))
   const url = `http://127.0.0.1:${node.addresses.proxy.port}`
   const args = ['forward', 'stdio', ENDPOINT, '--connect.url', url]
-  expect(await expectLoads(args, { kilobytesMax: 275, without: OF_PROGRAMS })).toBe('hi\n')
+  expect(await expectLoads(args, { kilobytesMax: 285, without: OF_PROGRAMS })).toBe('hi\n')
 })
 
 test('piko status loads no server or agent code', async () => {

@@ -10,6 +10,7 @@ import {
 } from '../../support/piko/enrollment.ts'
 import { send } from '../../support/http/http-client.ts'
 import { startAgentOf } from '../../support/piko/piko.ts'
+import { makeRelease } from '../../support/piko/releases.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 import { makeStateDir } from '../../support/piko/state-directory.ts'
 
@@ -69,7 +70,10 @@ test('a dead service shows in the summary, the lists and the live requests', asy
 
 test('every read fits 80 columns with names of 40 characters, and has JSON', async () => {
   const { port } = await freePorts('port')
+  const release = makeRelease()
+  writeFileSync(`${release.dir}/piko.sig`, await release.sign())
   const { node, piko, json, request } = await startFailing([
+    ...release.flags,
     `--proxy.tcp-port-range=${port}-${port}`,
   ])
   const joinKey = await piko(`join-key create --names ${NAME} --listen {name}--ssh`)
@@ -85,6 +89,8 @@ test('every read fits 80 columns with names of 40 characters, and has JSON', asy
     `endpoint block ${other} --reason abuse`,
     `listener set ${tunnel.agent.listener_id} --weight 5`,
     `token revoke --sub ${other}`,
+    `release publish ${release.dir}/piko.sig`,
+    `rollout set ${NAME} --percent 10`,
     `tenant create ${NAME} --auth.hmac-secret-key ${'t'.repeat(32)}`,
   ])
     screen += `$ ${line.slice(0, 70)}\n${await piko(line)}`
