@@ -62,6 +62,6 @@ test(
     await shell.until('kill -CONT $pebble_pid')
     await shell.until(status, '"certificate":"ready"')
     await shell.until(`curl --connect-to ::${DOMAIN}: ${url}`, 'hello')
-    await expect.poll(screen).toMatch(/GET \/ +200/)
+    await expect.poll(screen).toMatch(/200 .* GET +\//)
   },
 )

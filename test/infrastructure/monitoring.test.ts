@@ -24,6 +24,7 @@ import { startPostgres, whyNoPostgres } from '../support/servers/database-server
 skipTestsIf(whyNoPrometheus() ?? whyNoPostgres())
 
 const TENANT = 'acme'
+const SHARE = 'public-ann--web'
 const key = makeSigningKey('HS256')
 
 /** The queries of the three dashboards that the Go Piko has: operators may keep them. */
@@ -119,6 +120,17 @@ async function startAgent({ upstream }: NodeProcess, service: HttpService): Prom
   return { host: '127.0.0.1', port: Number(port) }
 }
 
+/** Starts a node without tenants, whose only share has served a request and then stopped. */
+async function startNodeWithStoppedShare(service: HttpService): Promise<NodeProcess> {
+  const node = await startNodeProcess('n4', ['--proxy.hold=0'])
+  const url = `--connect.url=http://${formatHostPort(node.upstream)}`
+  const agent = new RunningProgram([BUNDLE, 'agent', 'http', SHARE, `${service.port}`, url])
+  await agent.line(/"msg":"connected"/)
+  await tryAccess(node.proxy, { fields: { 'x-piko-endpoint': SHARE } })
+  agent.child.kill('SIGKILL')
+  return node
+}
+
 /** What clients do to a node, right and wrong. */
 async function useNode({ proxy }: NodeProcess): Promise<void> {
   const tenant = { 'x-piko-tenant-id': TENANT }
@@ -150,8 +162,9 @@ test(
     const webhook = `http://127.0.0.1:${service.port}/events`
     const [first, second, third] = await startNodes(webhook)
     const agents = await Promise.all([startAgent(first, service), startAgent(first, service)])
+    const sharing = await startNodeWithStoppedShare(service)
     const prometheus = await Prometheus.start({
-      jobs: { piko: [first.admin, second.admin, third.admin], agents },
+      jobs: { piko: [first.admin, second.admin, third.admin], sharing: [sharing.admin], agents },
       ruleFiles: ALERT_FILES,
     })
     const lost = `piko_node_ready{instance="${formatHostPort(second.admin)}"}`
@@ -165,6 +178,7 @@ test(
     let unanswered = [...new Set([...queries, ...series, 'ALERTS{alertname="PikoNodeDown"}'])]
     const stillUnanswered = async (): Promise<string[]> => {
       await Promise.all([first, third].map(useNode))
+      await tryAccess(sharing.proxy, { fields: { 'x-piko-endpoint': SHARE } })
       await tryAccess(first.upstream, { path: '/piko/v1/upstream/shop', upgrade: true })
       const counts = await Promise.all(unanswered.map(async (query) => prometheus.count(query)))
       unanswered = unanswered.filter((_, index) => counts[index] === 0)
