@@ -32,7 +32,7 @@ const statusShape = shapeValidator({
   keys: 'list',
   failure: 'object?',
 })
-const failureShape = shapeValidator({
+export const parseUpdateFailure = shapeValidator({
   version: 'text',
   attempt: 'integer',
   reason: 'text',
@@ -56,7 +56,7 @@ export function sanitizeUpdateStatus(json: unknown): UpdateStatus | undefined {
 }
 
 function sanitizeFailure(json: unknown): UpdateFailure | undefined {
-  const failure = failureShape(json)
+  const failure = parseUpdateFailure(json)
   if (failure === undefined) return undefined
   return {
     version: sanitizeText(failure.version, WORD_CHARACTERS_MAX),

@@ -10,6 +10,7 @@ import {
   upgradesToWebSocket,
   WEBSOCKET_VERSION,
 } from './handshake.ts'
+import { mergeObjects } from '../std/merge-objects.ts'
 import { WebSocketTransport } from './transport.ts'
 
 /** Options for dialling a WebSocket. In the URL, http: and https: are treated as ws: and wss:. */
@@ -57,13 +58,12 @@ function beginDial(target: DialOptions, failureSignal: AbortSignal): DialAttempt
   const { url, timeoutMs } = target
   const key = generateHandshakeKey()
   const { connection, describe } = resolveRoute(target, failureSignal)
-  const headers = {
+  const headers = mergeObjects(target.headers ?? {}, {
     Connection: 'Upgrade',
     Upgrade: 'websocket',
     'Sec-WebSocket-Version': WEBSOCKET_VERSION,
     'Sec-WebSocket-Key': key,
-    ...target.headers,
-  }
+  })
   const request = createRequest(url, { headers, ...connection })
   const { promise: opened, resolve, reject } = createDeferred()
   const fail = (error: DialError): void => {

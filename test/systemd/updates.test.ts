@@ -208,8 +208,10 @@ describe.concurrent('agent updates', () => {
   test('a running agent is not restarted on a configuration that it has not applied', async () => {
     const device = await fleet.addDevice('edited')
     const yaml = `listeners: [{ endpoint_id: app-4, addr: "${fleet.web}" }]\n`
-    device.save(join('/root', 'app/app.yaml'), yaml)
-    const listener = '--config.path app/app.yaml --connect.token-file token'
+    // The sandbox hides /var/tmp, so the installer mounts this directory into it.
+    const path = '/var/tmp/app/app.yaml'
+    device.save(path, yaml)
+    const listener = `--config.path ${path} --connect.token-file token`
     await device.install(undefined, { listener })
     const showPid = 'systemctl show -p MainPID piko-agent@app'
     const pid = await device.must(showPid)
@@ -219,20 +221,20 @@ describe.concurrent('agent updates', () => {
       expect(await device.must(showPid)).toBe(pid)
     }
     for (const edit of ['typo: 1', 'connect: { tenant_id: other }']) {
-      device.save(join('/root', 'app/app.yaml'), yaml + edit)
+      device.save(path, yaml + edit)
       await device.untilRunning('ready; configuration not applied')
       await expectSkipped()
-      device.save(join('/root', 'app/app.yaml'), yaml)
+      device.save(path, yaml)
       await device.untilRunning()
     }
-    await device.must('mv app mounted; cp -a mounted app')
+    await device.must('cd /var/tmp; mv app mounted; cp -a mounted app')
     await expectSkipped()
-    await device.must('rm -r app; mv mounted app')
+    await device.must('cd /var/tmp; rm -r app; mv mounted app')
     device.setFault(NEVER_CONNECT, VERSION)
     await device.must('systemctl restart piko-agent@app')
-    device.save(join('/root', 'app/app.yaml'), `${yaml}typo: 1`)
+    device.save(path, `${yaml}typo: 1`)
     expect(await device.update()).toContain('awaits a restart')
-    device.save(join('/root', 'app/app.yaml'), yaml)
+    device.save(path, yaml)
     await device.must('systemctl restart piko-agent@app')
     await device.update()
     await device.expectUpdate(NEW_VERSION)

@@ -1,6 +1,7 @@
 import { hash, randomBytes } from 'node:crypto'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { parseUpdateFailure } from '../../protocol/update-status.ts'
 import { BUCKET_COUNT, type UpdateFailure, type UpdateStatus } from '../../protocol/updates.ts'
 import { shapeValidator, tryParseJson } from '../../std/shape.ts'
 import { isNewerVersion } from '../../auth/is-newer-version.ts'
@@ -52,12 +53,6 @@ export function buildUpdateStatus(
 }
 
 const stateShape = shapeValidator({ failure: 'object?', tries: 'object?', deferred: 'text?' })
-const failureShape = shapeValidator({
-  version: 'text',
-  attempt: 'integer',
-  reason: 'text',
-  message: 'text',
-})
 const triesShape = shapeValidator({ version: 'text', attempt: 'integer', count: 'integer' })
 
 /** Reads what is remembered about versions after `installedVersion`. Ignores a damaged file. */
@@ -70,7 +65,7 @@ export function readUpdateState(
   const ifNewer = <Entry extends { version: string }>(entry?: Entry): Entry | undefined =>
     entry && isNewerVersion(entry.version, installedVersion) ? entry : undefined
   return {
-    failure: ifNewer(failureShape(state?.failure)),
+    failure: ifNewer(parseUpdateFailure(state?.failure)),
     deferred: state?.deferred,
     tries: ifNewer(triesShape(state?.tries)),
   }
