@@ -3,6 +3,7 @@ import { getHeapStatistics } from 'node:v8'
 import { collectDefaultMetrics, type Metric, register, Registry } from 'prom-client'
 import { buildInfo } from '../build-info.ts'
 import { Counter } from './counter.ts'
+import { replaceDelayGauges } from './event-loop-delay.ts'
 import { Family } from './family.ts'
 import { Histogram } from './histogram.ts'
 import { type MergedMetrics, type MetricValues, snapshotRegistry } from './merged-metrics.ts'
@@ -222,12 +223,16 @@ export class Metrics {
 }
 
 /**
- * Returns the library's default process metrics. They start a 10 ms timer and a garbage collection
+ * Returns the library's default process metrics. They start timers and a garbage collection
  * observer that cannot be stopped, so all nodes and agents in one process share a single set, kept
  * in the library's global registry.
  */
 function getProcessCollectors(): Metric[] {
-  if (register.getMetricsAsArray().length === 0) collectDefaultMetrics()
+  if (register.getMetricsAsArray().length === 0) {
+    // The library's event loop sampler cannot be turned off, only slowed down.
+    collectDefaultMetrics({ eventLoopMonitoringPrecision: 3_600_000 })
+    replaceDelayGauges(register)
+  }
   return register.getMetricsAsArray() as unknown as Metric[]
 }
 
