@@ -348,3 +348,34 @@ test('Gossiper: getExpiryTime returns the time at which an unreachable peer is r
   expect(first.cluster.peer('n2')).toBeUndefined()
   expect(first.getExpiryTime('n2')).toBeUndefined()
 })
+
+test('a standalone node ticks slowly, and at the normal rate as soon as a node joins it', () => {
+  const { intervalMs } = DEFAULT_GOSSIP_CONFIG
+  const cluster = new Cluster()
+  const first = cluster.add('n1')
+  cluster.run(10_000)
+  cluster.nowMs = first.deadline
+  first.tick(cluster.nowMs)
+  expect(first.deadline - cluster.nowMs).toBeGreaterThan(4 * intervalMs)
+
+  const second = cluster.add('n2')
+  second.contact([addressOf('n1')], cluster.nowMs)
+  cluster.deliverOne()
+  expect(first.deadline - cluster.nowMs).toBeLessThanOrEqual(intervalMs)
+  cluster.run(3 * intervalMs)
+  expect(first.cluster.peer('n2')?.status).toBe('reachable')
+  expect(second.cluster.peer('n1')?.status).toBe('reachable')
+})
+
+test('a node that has a join address or has lost its peers keeps its normal tick rate', () => {
+  const { intervalMs, removeAfterMs } = DEFAULT_GOSSIP_CONFIG
+  const cluster = new Cluster()
+  const nodes = [cluster.add('n1'), cluster.add('n3', { join: ['nowhere:8003'] })]
+  cluster.add('n2').contact([addressOf('n1')], cluster.nowMs)
+  cluster.run(1_000)
+  cluster.cut.add(addressOf('n2'))
+  while (cluster.nowMs < 2 * removeAfterMs) {
+    cluster.run(intervalMs)
+    for (const node of nodes) expect(node.deadline - cluster.nowMs).toBeLessThan(intervalMs)
+  }
+})

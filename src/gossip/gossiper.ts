@@ -50,6 +50,11 @@ const TIMER_SLACK_MS = 1
  * time.
  */
 const RECEIVE_TIMEOUT_INTERVALS = 5
+/**
+ * The time between a standalone node's ticks, in gossip intervals. At the normal rate, ticks would
+ * be a third of its idle CPU time. AwakeClock takes twice this time for a stall.
+ */
+const STANDALONE_TICK_INTERVALS = 5
 
 /**
  * The sans-I/O gossip state machine of one node. It takes bytes and `nowMs` as input and acts by
@@ -83,6 +88,8 @@ export class Gossiper {
   /** Join addresses that loop back to this node through NAT, such as a Kubernetes Service IP. */
   private readonly loopedAddresses = new BoundedSet<string>(LOOPED_ADDRESSES_MAX)
   private nextTickMs = 0
+  /** True if this node has no join address and has never received a message. */
+  private isStandalone: boolean
   private syncDeadlineMs = -1
   /** When the last datagram from another node arrived. */
   private lastReceivedMs: number
@@ -105,7 +112,8 @@ export class Gossiper {
     this.rejoinScheduler = new RejoinScheduler(this.cluster, config, random)
     this.peerSelector = new PeerSelector(random)
     this.idClaim = new IdClaim(id, config)
-    if (config.join.length === 0) this.cluster.self.claim()
+    this.isStandalone = config.join.length === 0
+    if (this.isStandalone) this.cluster.self.claim()
   }
 
   /** When to call `tick` next. */
@@ -226,9 +234,8 @@ export class Gossiper {
     this.resolveIdConflict()
     this.gossipWithNextPeer()
     if (!self.hasLeft) this.retryLostPeers(nowMs)
-    const stepMs = this.config.intervalMs / this.config.exchangesPerInterval
     // Add jitter so that nodes that started together do not stay synchronized.
-    this.nextTickMs = nowMs + stepMs * (0.9 + 0.2 * this.random())
+    this.nextTickMs = nowMs + this.tickIntervalMs * (0.9 + 0.2 * this.random())
   }
 
   /** Processes a datagram, which may come from an untrusted source. */
@@ -258,8 +265,22 @@ export class Gossiper {
     return undefined
   }
 
+  private get tickIntervalMs(): number {
+    const { intervalMs, exchangesPerInterval } = this.config
+    return this.isStandalone
+      ? intervalMs * STANDALONE_TICK_INTERVALS
+      : intervalMs / exchangesPerInterval
+  }
+
+  private endStandalone(): void {
+    if (!this.isStandalone) return
+    this.isStandalone = false
+    this.nextTickMs = Math.min(this.nextTickMs, this.clock.nowMs)
+  }
+
   private decode(bytes: Uint8Array): Message | undefined {
     const message = decodeMessage(bytes)
+    if (message !== undefined) this.endStandalone()
     this.receivedCounts.digestEntries += message?.digestEntries.length ?? 0
     for (const { delta } of message?.nodeDeltas ?? [])
       this.receivedCounts.entries += delta.entries.length

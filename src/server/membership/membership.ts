@@ -92,6 +92,7 @@ export class Membership implements GossipContext {
   private readonly isolationDetector = new IsolationDetector()
   private components: RunningComponents | undefined
   private timer: NodeJS.Timeout | undefined
+  private timerDeadlineMs = 0
   private checkLeaveAcks: (() => void) | undefined
 
   constructor(options: MembershipOptions) {
@@ -228,6 +229,7 @@ export class Membership implements GossipContext {
     gossiper.leave(performance.now())
     if (this.requiredLeaveAcks > 0) await this.awaitLeaveAcks()
     clearTimeout(this.timer)
+    this.timer = undefined
   }
 
   /** Yields the gossip addresses of all known peers. */
@@ -238,6 +240,7 @@ export class Membership implements GossipContext {
   /** Handles a datagram, which may come from an untrusted source. */
   onPacket(from: string, bytes: Uint8Array): void {
     this.activeGossiper?.receivePacket(from, bytes, performance.now())
+    this.rescheduleIfEarlier()
   }
 
   /** Serves a gossip sync that a peer has opened. */
@@ -334,14 +337,27 @@ export class Membership implements GossipContext {
       firstMessage,
       bytesMax: DEFAULT_GOSSIP_CONFIG.syncBytesMax,
       counters: this.syncs,
-      receive: (message) => this.runningComponents.gossiper.receiveSync(message, performance.now()),
+      receive: (message) => {
+        const reply = this.runningComponents.gossiper.receiveSync(message, performance.now())
+        this.rescheduleIfEarlier()
+        return reply
+      },
     })
   }
 
   private schedule(): void {
-    const delayMs = Math.max(0, this.runningComponents.gossiper.deadline - performance.now())
+    this.timerDeadlineMs = this.runningComponents.gossiper.deadline
+    const delayMs = Math.max(0, this.timerDeadlineMs - performance.now())
     // Node truncates the delay, and a tick that comes too early has to be repeated.
     this.timer = setTimeout(() => this.tick(), Math.ceil(delayMs))
+  }
+
+  /** A standalone node's first message brings its next tick forward. */
+  private rescheduleIfEarlier(): void {
+    if (this.timer === undefined) return
+    if (Math.ceil(this.runningComponents.gossiper.deadline) >= this.timerDeadlineMs) return
+    clearTimeout(this.timer)
+    this.schedule()
   }
 
   private tick(): void {
