@@ -81,3 +81,28 @@ test('a delayed acknowledgement does not turn a complete exchange into a reset',
   world.advance(TIMEOUT_MS)
   expect(world.client.events).toEqual(['end'])
 })
+
+/** Closes the client with 4,000 bytes in flight, and delivers them at the given rate. */
+function finishOverSlowPath(bytesPerSecond, seconds) {
+  const world = createWorld()
+  const [clientSide, agentSide] = world.paths[0]
+  world.client.stream.write(new Uint8Array(4_000))
+  world.client.stream.finish()
+  for (let second = 0; second < seconds; second++) {
+    if (bytesPerSecond > 0) clientSide.deliver(bytesPerSecond)
+    world.agent.read(Infinity)
+    world.advance(1_000)
+    agentSide.deliver(Infinity)
+  }
+  return world
+}
+
+test.each([20, 100])('a closing connection delivers its data at %i bytes per second', (rate) => {
+  const { agent } = finishOverSlowPath(rate, 300)
+  expect([agent.received.length, agent.events[0]]).toEqual([4_000, 'end'])
+})
+
+test('a closing connection gives up on a peer that never acknowledges', () => {
+  const world = finishOverSlowPath(0, 72)
+  expect([world.client.stream.isComplete, world.bufferedBytes]).toEqual([true, 0])
+})

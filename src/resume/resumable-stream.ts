@@ -14,7 +14,7 @@ import {
   toAbortCode,
 } from './abort-reason.ts'
 import { decodeStatus, FrameType, type Status, STATUS_BYTES } from './frame.ts'
-import { Path, type PathHandler } from './path.ts'
+import { DELAYED_ACK, Path, type PathHandler } from './path.ts'
 import { ReceiveBuffer, type ReceiveOwner } from './receive-buffer.ts'
 import { ReplayBuffer } from './replay-buffer.ts'
 
@@ -468,7 +468,9 @@ export class ResumableStream implements Stream, BufferHolder, PathHandler, Recei
   /** As for a yamux stream. Once both directions have ended, no consumer is left to time out. */
   private get idleTimeoutMs(): number {
     const { gracefulCloseTimeoutMs, halfCloseTimeoutMs } = DEFAULT_SESSION_CONFIG
-    if (this.isFinishing) return gracefulCloseTimeoutMs
+    // On a slow path, the peer may be receiving data that it has not acknowledged yet.
+    const ackDelayMs = this.outgoing.retainedBytes > 0 ? DELAYED_ACK.delayMsMax : 0
+    if (this.isFinishing) return gracefulCloseTimeoutMs + ackDelayMs
     return this.sendState === 'acknowledged' || this.isClosed ? halfCloseTimeoutMs : Infinity
   }
 
