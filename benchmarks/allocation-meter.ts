@@ -11,6 +11,8 @@ const POLL_INTERVAL_MS = 5
 interface ProbeState {
   readonly isCounting: boolean
   readonly bytes: number
+  /** The bytes that reached the old generation, where only a full GC frees them. */
+  readonly oldBytes: number
 }
 
 /**
@@ -35,13 +37,14 @@ export class AllocationMeter {
   async bytesPerRequest(
     pids: readonly number[],
     load: () => Promise<{ readonly requests: number }>,
+    counter: 'bytes' | 'oldBytes' = 'bytes',
   ): Promise<number[] | undefined> {
     const probedPids = pids.filter((pid) => existsSync(this.statePath(pid)))
     if (probedPids.length === 0) return undefined
     await Promise.all(probedPids.map(async (pid) => this.setCounting(pid, true)))
     const { requests } = await load()
     const states = await Promise.all(probedPids.map(async (pid) => this.setCounting(pid, false)))
-    return states.map(({ bytes }) => bytes / requests)
+    return states.map((state) => state[counter] / requests)
   }
 
   private async setCounting(pid: number, isCounting: boolean): Promise<ProbeState> {

@@ -3,27 +3,39 @@
 // the signals and reads the state file.
 const { renameSync, writeFileSync } = require('node:fs')
 const path = require('node:path')
-const { GCProfiler, getHeapStatistics } = require('node:v8')
+const { GCProfiler, getHeapSpaceStatistics, getHeapStatistics } = require('node:v8')
 
 const file = path.join(process.env.ALLOCATION_PROBE_DIR, `${process.pid}.allocation`)
 let profiler
 let startBytes = 0
+let startOldBytes = 0
 
 function start() {
   profiler = new GCProfiler()
   profiler.start()
   startBytes = getHeapStatistics().used_heap_size
-  writeState({ isCounting: true, bytes: 0 })
+  startOldBytes = readOldBytes()
+  writeState({ isCounting: true, bytes: 0, oldBytes: 0 })
 }
 
 /** The allocated bytes are the growth of the heap plus what each garbage collection freed. */
 function stop() {
   let bytes = getHeapStatistics().used_heap_size - startBytes
+  let oldBytes = readOldBytes() - startOldBytes
   for (const { beforeGC, afterGC } of profiler.stop().statistics) {
     bytes += beforeGC.heapStatistics.usedHeapSize - afterGC.heapStatistics.usedHeapSize
+    oldBytes += Math.max(0, getOldBytes(beforeGC) - getOldBytes(afterGC))
   }
   profiler = undefined
-  writeState({ isCounting: false, bytes })
+  writeState({ isCounting: false, bytes, oldBytes })
+}
+
+function readOldBytes() {
+  return getHeapSpaceStatistics().find((space) => space.space_name === 'old_space').space_used_size
+}
+
+function getOldBytes({ heapSpaceStatistics }) {
+  return heapSpaceStatistics.find((space) => space.spaceName === 'old_space').spaceUsedSize
 }
 
 function writeState(state) {
@@ -32,4 +44,4 @@ function writeState(state) {
 }
 
 process.on('SIGUSR2', () => (profiler === undefined ? start() : stop()))
-writeState({ isCounting: false, bytes: 0 })
+writeState({ isCounting: false, bytes: 0, oldBytes: 0 })

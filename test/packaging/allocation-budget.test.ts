@@ -14,6 +14,9 @@ const BUDGET_BYTES = process.version.startsWith('v20.')
   ? { node: 14_200, agent: 10_400 }
   : { node: 17_400, agent: 11_600 }
 
+/** A request whose objects survive minor GCs leaves about 5,000 bytes in the old generation. */
+const OLD_GENERATION_BUDGET_BYTES = 1_000
+
 const WARM_UP_REQUESTS = 4_000
 const SAMPLE_REQUESTS = 500
 const SAMPLES = 4
@@ -28,9 +31,9 @@ async function startService() {
   return `127.0.0.1:${service.address().port}`
 }
 
-async function startPair(meter) {
+async function startPair(meter, v8Flags = V8_FLAGS) {
   const start = (...args) =>
-    new RunningProgram([...V8_FLAGS, ...meter.nodeFlags, BUNDLE, ...args], meter.env)
+    new RunningProgram([...v8Flags, ...meter.nodeFlags, BUNDLE, ...args], meter.env)
   const node = start('server', ...bindFlags({ proxy: 0, upstream: 0, admin: 0, gossip: 0 }))
   const started = JSON.parse((await node.line(/node started/)).input)
   const url = `http://127.0.0.1:${started['upstream-port']}`
@@ -68,6 +71,18 @@ test('a warm node and agent stay within their allocation budgets', async ({ anno
   await annotate(`bytes per request: node ${node.toFixed(0)}, agent ${agent.toFixed(0)}`)
   expect.soft(node, 'node').toBeLessThanOrEqual(BUDGET_BYTES.node)
   expect.soft(agent, 'agent').toBeLessThanOrEqual(BUDGET_BYTES.agent)
+})
+
+// If they did, V8 could decide to allocate them in the old generation for the life of the process.
+test('finished requests do not survive minor GCs in unoptimized code', async ({ annotate }) => {
+  const meter = new AllocationMeter(makeStateDir())
+  const { port, pids } = await startPair(meter, ['--no-opt', '--max-semi-space-size=1'])
+  const send = createClient(port)
+  await expect.poll(async () => send(1)).toBeDefined()
+  await send(SAMPLE_REQUESTS)
+  const bytes = await meter.bytesPerRequest(pids, async () => send(2_000), 'oldBytes')
+  await annotate(`old generation bytes per request: ${bytes.map(Math.round).join(', ')}`)
+  expect(Math.max(...bytes)).toBeLessThan(OLD_GENERATION_BUDGET_BYTES)
 })
 
 test('AllocationMeter: counts bytes that have already been garbage collected', async () => {
