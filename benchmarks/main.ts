@@ -1,4 +1,4 @@
-import { BenchError } from './bench-error.ts'
+import { runBenchmark } from './run-benchmark.ts'
 import { chooseContenders } from './contender.ts'
 import { pinToLoadCore } from './cores.ts'
 import { USAGE, parseOptions } from './options.ts'
@@ -17,12 +17,9 @@ import { renderCell } from './table.ts'
  * `make bench`: measures Piko's per-request cost and compares it with nginx
  * (docs/reference/benchmarks.md).
  */
-async function main(argv: readonly string[]): Promise<number> {
+async function main(argv: readonly string[]): Promise<void> {
   const options = parseOptions(argv)
-  if (options === undefined) {
-    console.log(USAGE)
-    return 0
-  }
+  if (options === undefined) return console.log(USAGE)
   checkRequirements(options.piko)
   pinToLoadCore()
   const results = await measure(options)
@@ -30,7 +27,6 @@ async function main(argv: readonly string[]): Promise<number> {
   if (options.resultsDir !== undefined) {
     console.log(`Saved ${saveResults(options.resultsDir, options, results)}`)
   }
-  return 0
 }
 
 async function measure(options: BenchOptions): Promise<CellResult[]> {
@@ -55,12 +51,4 @@ function print(results: readonly CellResult[]): void {
   for (const result of results) console.log(renderCell(summarize(result)))
 }
 
-// Exit on a signal, so that the exit handler of `ProcessGroup` kills the child processes.
-for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130))
-
-try {
-  process.exitCode = await main(process.argv.slice(2))
-} catch (error) {
-  console.error(error instanceof BenchError ? `bench: ${error.message}` : error)
-  process.exitCode = 1
-}
+await runBenchmark(main)

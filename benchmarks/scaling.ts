@@ -3,7 +3,7 @@ import { cpus } from 'node:os'
 import { resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { BenchError } from './bench-error.ts'
+import { runBenchmark } from './run-benchmark.ts'
 import { pinTo } from './cores.ts'
 import { freePorts } from './free-ports.ts'
 import { startOrigin } from './nginx.ts'
@@ -184,12 +184,4 @@ function print(samples: ReadonlyMap<Plan, readonly Sample[]>): void {
   console.log('\ncould carry/s: what the node would carry if its cores did nothing else.')
 }
 
-// Exit on a signal, so that the exit handler of `ProcessGroup` kills the child processes.
-for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130))
-
-try {
-  await main(process.argv.slice(2))
-} catch (error) {
-  console.error(error instanceof BenchError ? `bench: ${error.message}` : error)
-  process.exitCode = 1
-}
+await runBenchmark(main)

@@ -5,6 +5,7 @@ import { resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { BenchError } from './bench-error.ts'
+import { runBenchmark } from './run-benchmark.ts'
 import { allCores } from './cores.ts'
 import { bindFlags, serverPorts } from './piko-pair.ts'
 import { ProcessGroup } from './process-group.ts'
@@ -138,12 +139,4 @@ function report(allRuns: readonly CommandRuns[]): void {
   console.log('NODE_EXTRA_CA_CERTS is set. Node reads it at each start, which lowers the ratios.')
 }
 
-// Exit on a signal, so that the exit handler of `ProcessGroup` kills the child processes.
-for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130))
-
-try {
-  await main(process.argv.slice(2))
-} catch (error) {
-  console.error(error instanceof BenchError ? `bench: ${error.message}` : error)
-  process.exitCode = 1
-}
+await runBenchmark(main)

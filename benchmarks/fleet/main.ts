@@ -1,6 +1,7 @@
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { BenchError } from '../bench-error.ts'
+import { runBenchmark } from '../run-benchmark.ts'
 import { pinToLoadCore } from '../cores.ts'
 import { parseCount } from '../options.ts'
 import { ProcessGroup } from '../process-group.ts'
@@ -80,12 +81,4 @@ function findWorkload(name: string): Workload {
   throw new BenchError(`no cell is called ${name}; there are ${CELL_NAMES}`)
 }
 
-// Exit on a signal, so that the exit handler of `ProcessGroup` kills the child processes.
-for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130))
-
-try {
-  await main(process.argv.slice(2))
-} catch (error) {
-  console.error(error instanceof BenchError ? `bench: ${error.message}` : error)
-  process.exitCode = 1
-}
+await runBenchmark(main)

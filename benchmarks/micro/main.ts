@@ -3,6 +3,7 @@ import { readdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { BenchError } from '../bench-error.ts'
+import { runBenchmark } from '../run-benchmark.ts'
 import { computeSpread } from '../summary.ts'
 import type { Timing } from './benchmark.ts'
 import { checkOutBaseline } from './other-commit.ts'
@@ -120,12 +121,4 @@ function formatNumber(value: number): string {
   return value.toFixed(value < 100 ? 1 : 0)
 }
 
-// Exit on a signal, so that the exit handler removes the temporary Git worktree.
-for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130))
-
-try {
-  main(process.argv.slice(2))
-} catch (error) {
-  console.error(error instanceof BenchError ? `bench: ${error.message}` : error)
-  process.exitCode = 1
-}
+await runBenchmark(main)
