@@ -95,7 +95,6 @@ export const overviewSchema = object('AccessOverview', 'What is public, and whic
   }),
 })
 
-export type OpeningDocument = InferValue<typeof openingSchema>
 export type EndpointAccessDocument = InferValue<typeof endpointAccessSchema>
 export type PublicEntryDocument = InferValue<typeof publicEntrySchema>
 export type RuleStatusDocument = InferValue<typeof ruleStatusSchema>
