@@ -25,6 +25,8 @@ export interface QueuedDial {
    * rejects.
    */
   dial(): Promise<boolean>
+  /** Called if the dial loses its slot after SLOT_TIMEOUT_MS without having reached a node. */
+  onDialStalled?(): void
 }
 
 /** The dial queue for one server. */
@@ -147,7 +149,10 @@ export class DialQueue {
       queue.failedSlotReleases.delete(releaseSlot)
       this.onSlotReleased(origin, queue)
     }
-    const slotTimer = setTimeout(releaseSlot, SLOT_TIMEOUT_MS).unref()
+    const slotTimer = setTimeout(() => {
+      releaseSlot()
+      tunnel.onDialStalled?.()
+    }, SLOT_TIMEOUT_MS).unref()
     queue.inFlightCount += 1
     const onDialDone = (hasReachedNode: boolean): void => {
       if (hasSlot) queue.failedSlotReleases.add(releaseSlot)

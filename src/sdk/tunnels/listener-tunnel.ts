@@ -258,6 +258,10 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     return result.isFromNode || signal.aborted
   }
 
+  onDialStalled(): void {
+    this.nodeWaitList.search.onDialStalled(this)
+  }
+
   /**
    * Stops accepting streams. Open streams continue unless `destroy` is called. Resolves once they
    * are done and the server has closed the tunnel.

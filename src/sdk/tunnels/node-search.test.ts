@@ -48,3 +48,15 @@ test('NodeSearch: after a success, tunnels redial immediately, then back off, th
   expect([miss(0), miss(REACHABLE_MS)]).toEqual(['search', 'search'])
   expect([miss(REACHABLE_MS + 1), miss(REACHABLE_MS + 1)]).toEqual(['search', 'follow'])
 })
+
+test("NodeSearch: one follower also searches while the leader's dial is stalled", () => {
+  const { search, leader, follower } = startSearch()
+  const other = createSeeker()
+  const miss = (seeker) => search.onMiss(seeker, ['n1'], 0)
+  miss(other)
+  for (const seeker of [leader, leader, follower]) search.onDialStalled(seeker)
+  expect(follower.onNodesReachable).toHaveBeenCalledOnce()
+  expect(other.onNodesReachable).not.toHaveBeenCalled()
+  expect([follower, follower, other].map(miss)).toEqual(['search', 'search', 'follow'])
+  expect([leader, follower].map(miss)).toEqual(['search', 'follow'])
+})

@@ -26,6 +26,8 @@ interface Search {
   readonly avoidedNodes: readonly string[]
   readonly leader: NodeSeeker
   readonly followers: Set<NodeSeeker>
+  /** The follower that also searches, from a stalled dial of the leader until its next miss. */
+  backup: NodeSeeker | undefined
 }
 
 /**
@@ -56,20 +58,39 @@ export class NodeSearch {
   onMiss(seeker: NodeSeeker, avoidedNodes: readonly string[], nowMs: number): SearchStep {
     this.missCount += 1
     const key = avoidedNodes.toSorted().join()
-    if (this.searches.get(key)?.leader === seeker) return 'search'
+    const search = this.searches.get(key)
+    if (search?.leader === seeker) search.backup = undefined
+    if (search?.leader === seeker || search?.backup === seeker) return 'search'
     this.leave(seeker)
     this.expireAcceptances(nowMs)
     const suitable = [...this.acceptances].filter(([node]) => !avoidedNodes.includes(node))
     if (suitable.some(([, { missCount }]) => this.missCount - missCount <= CHANCE_MISSES_MAX))
       return 'redial'
     if (suitable.length > 0) return 'search'
-    const search = this.searches.get(key)
     if (search === undefined) {
-      this.searches.set(key, { avoidedNodes, leader: seeker, followers: new Set() })
+      this.searches.set(key, {
+        avoidedNodes,
+        leader: seeker,
+        followers: new Set(),
+        backup: undefined,
+      })
       return 'search'
     }
     search.followers.add(seeker)
     return 'follow'
+  }
+
+  /**
+   * Records that a dial is getting no response, so that a hung node does not stop a search. There
+   * is only one backup, because every dial looks stalled on a slow link.
+   */
+  onDialStalled(seeker: NodeSeeker): void {
+    for (const search of this.searches.values()) {
+      if (search.leader !== seeker || search.backup !== undefined) continue
+      const [follower] = search.followers
+      search.backup = follower
+      follower?.onNodesReachable(this.getWakeWindowMs(1))
+    }
   }
 
   /** Removes a tunnel. If it led a search, its followers dial, and the first to miss takes over. */
@@ -77,6 +98,7 @@ export class NodeSearch {
     for (const [key, search] of this.searches) {
       if (search.leader === seeker) this.end(key, search)
       else search.followers.delete(seeker)
+      if (search.backup === seeker) search.backup = undefined
     }
   }
 

@@ -1,3 +1,5 @@
+import { once } from 'node:events'
+import { createServer } from 'node:net'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { RedialBackoff } from '../../../src/sdk/tunnels/redial-backoff.ts'
 import { formatHostPort } from '../../../src/std/host-port.ts'
@@ -51,4 +53,23 @@ test('an agent that reaches only one of two nodes runs one search for all its li
 
   targets.push(other.addresses.upstream)
   await other.log.logged('upstream connected', endpointIds.length)
+})
+
+test('a dial that hangs does not hold up the search of the other listeners', async () => {
+  const [reachable, other] = await startCluster(2)
+  let target = reachable.addresses.upstream
+  const hung = createServer((socket) => {
+    socket.on('error', () => {}).resume()
+    target = other.addresses.upstream
+  })
+  await once(hung.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void hung.close())
+  const balancer = await startBalancer(() => [target])
+  const endpointIds = ['e1', 'e2', 'e3']
+  const flags = ['--connect.tunnels', '2', '--connect.timeout', '1h']
+  const { log } = await startAgentOf(balancer, { port: 1 }, { endpointIds, flags })
+  await log.logged('disconnected', endpointIds.length + 5)
+
+  target = { host: '127.0.0.1', port: hung.address().port }
+  await other.log.logged('upstream connected', endpointIds.length - 1)
 })
