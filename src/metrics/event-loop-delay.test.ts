@@ -14,11 +14,11 @@ function startSampler() {
   return {
     getHistogram,
     getIntervals: () => mock.calls.map(([{ resolution }]) => resolution),
-    async nextSample() {
+    nextSample: async () => {
       const { count } = getHistogram()
       await expect.poll(() => getHistogram().count, { timeout: 20_000 }).toBeGreaterThan(count)
     },
-    async scrape() {
+    scrape: async () => {
       const metrics = await registry.getMetricsAsJSON()
       return Object.fromEntries(metrics.map((m) => [m.name.split('_')[3], m.values[0].value]))
     },
