@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { CodedError, describeError, errorCode, toError } from './errors.ts'
+import { CodedError, describeError, errorCode, StacklessError, toError } from './errors.ts'
 
 test('describeError: joins a chain of causes into one line', () => {
   const cause = new CodedError('ECONNREFUSED', 'connect ECONNREFUSED 127.0.0.1:1')
@@ -17,4 +17,11 @@ test('any thrown value is converted to an Error', () => {
   expect(toError('text').message).toBe('text')
   expect(errorCode('text')).toBeUndefined()
   expect(errorCode({ code: 7 })).toBeUndefined()
+})
+
+test('StacklessError: has no stack frames, and leaves those of later errors alone', () => {
+  const error = new StacklessError('lost', 'connection lost', { cause: new Error('reset') })
+  expect(describeError(error)).toBe('connection lost: reset')
+  expect(error.stack).not.toContain('\n')
+  expect(new Error('bug').stack).toContain('errors.test.ts')
 })

@@ -9,6 +9,20 @@ export class CodedError<Code extends string = string> extends Error {
   }
 }
 
+/**
+ * An error for a routine network event. It has no stack trace, which would show only the socket's
+ * callbacks and is costly when thousands of connections close at once.
+ */
+export class StacklessError<Code extends string> extends CodedError<Code> {
+  constructor(code: Code, message: string, options?: ErrorOptions) {
+    // Unlike an assignment, Reflect.set does not throw if an application has frozen Error.
+    const limit: unknown = Reflect.get(Error, 'stackTraceLimit')
+    Reflect.set(Error, 'stackTraceLimit', 0)
+    super(code, message, options)
+    Reflect.set(Error, 'stackTraceLimit', limit)
+  }
+}
+
 /** Converts any thrown value to an Error. */
 export function toError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown))

@@ -1,4 +1,4 @@
-import { CodedError } from '../std/errors.ts'
+import { StacklessError } from '../std/errors.ts'
 
 /** The close codes that are sent or interpreted here (RFC 6455 §7.4.1). */
 export const CloseCode = {
@@ -34,7 +34,7 @@ export type WebSocketViolation = keyof typeof VIOLATIONS
 export type WebSocketErrorCode = WebSocketViolation | 'peer-closed' | 'no-close' | 'flood'
 
 /** The error for a WebSocket that closed abnormally. */
-export class WebSocketError extends CodedError<WebSocketErrorCode> {
+export class WebSocketError extends StacklessError<WebSocketErrorCode> {
   override readonly name = 'WebSocketError'
   /**
    * The close code: sent to the peer after a protocol violation, and otherwise received from the

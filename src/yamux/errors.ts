@@ -1,4 +1,4 @@
-import { CodedError } from '../std/errors.ts'
+import { StacklessError } from '../std/errors.ts'
 import type { GoAwayCode } from './frame.ts'
 
 interface ErrorInfo {
@@ -54,7 +54,7 @@ interface YamuxErrorOptions extends ErrorOptions {
 }
 
 /** The abnormal end of a stream or session. Distinguish errors by `code`. */
-export class YamuxError extends CodedError<YamuxErrorCode> {
+export class YamuxError extends StacklessError<YamuxErrorCode> {
   override readonly name = 'YamuxError'
   /**
    * The HTTP/2 error code that the peer sent with its RST. Set only if `code` is `reset`. See
