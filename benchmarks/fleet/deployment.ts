@@ -78,6 +78,10 @@ export class Deployment {
     return Object.keys((await response.json()) as object).length
   }
 
+  async scrapeMetrics(): Promise<void> {
+    await (await fetch(`http://127.0.0.1:${this.ports.admin}/metrics`)).text()
+  }
+
   /** Returns the TCP payload that the open tunnels have carried in both directions. */
   readTunnelBytes(): number {
     const sockets = execFileSync('ss', ['-tinH', `sport = :${this.ports.upstream}`]).toString()

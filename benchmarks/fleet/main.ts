@@ -16,7 +16,8 @@ type Workload = (options: WorkloadOptions) => Promise<WorkloadResult>
 const WORKLOADS = new Map<string, Workload>([
   ['connect', async (options) => measureNewTunnels(options, false)],
   ['connect-tls', async (options) => measureNewTunnels(options, true)],
-  ['idle', measureIdleTunnels],
+  ['idle', async (options) => measureIdleTunnels(options, false)],
+  ['idle-tls', async (options) => measureIdleTunnels(options, true)],
   ['messages', measureMessages],
 ])
 const CELL_NAMES = [...WORKLOADS.keys()].join(',')
