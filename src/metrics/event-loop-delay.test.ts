@@ -1,19 +1,17 @@
-import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { Registry } from 'prom-client'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { replaceDelayGauges } from './event-loop-delay.ts'
-
-vi.mock('node:perf_hooks', { spy: true })
+import { replaceDelayGauges, startSampling } from './event-loop-delay.ts'
 
 function startSampler() {
-  const { mock } = vi.mocked(monitorEventLoopDelay).mockClear()
+  const start = vi.fn(startSampling)
+  const { mock } = start
   const registry = new Registry()
-  replaceDelayGauges(registry)
+  replaceDelayGauges(registry, start)
   const getHistogram = () => mock.results.at(-1).value
   onTestFinished(() => getHistogram().disable())
   return {
     getHistogram,
-    getIntervals: () => mock.calls.map(([{ resolution }]) => resolution),
+    getIntervals: () => mock.calls.flat(),
     nextSample: async () => {
       const { count } = getHistogram()
       await expect.poll(() => getHistogram().count, { timeout: 20_000 }).toBeGreaterThan(count)

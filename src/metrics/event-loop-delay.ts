@@ -24,8 +24,14 @@ type DelaysMs = Readonly<Record<Statistic, number>>
  * agents are ever scraped, so the full rate starts only with the first scrape.
  */
 class EventLoopDelay {
+  private readonly start: typeof startSampling
   private intervalMs = UNSCRAPED_INTERVAL_MS
-  private histogram = startSampling(UNSCRAPED_INTERVAL_MS)
+  private histogram: IntervalHistogram
+
+  constructor(start: typeof startSampling) {
+    this.start = start
+    this.histogram = start(UNSCRAPED_INTERVAL_MS)
+  }
 
   /** Returns the statistics since the previous call. */
   take(): DelaysMs {
@@ -33,7 +39,7 @@ class EventLoopDelay {
     this.histogram.reset()
     if (this.intervalMs !== INTERVAL_MS) {
       this.histogram.disable()
-      this.histogram = startSampling(INTERVAL_MS)
+      this.histogram = this.start(INTERVAL_MS)
       this.intervalMs = INTERVAL_MS
     }
     return delays
@@ -41,8 +47,8 @@ class EventLoopDelay {
 }
 
 /** Replaces prom-client's `nodejs_eventloop_lag_*` gauges, whose sampling rate is fixed. */
-export function replaceDelayGauges(registry: Registry): void {
-  const sampler = new EventLoopDelay()
+export function replaceDelayGauges(registry: Registry, start = startSampling): void {
+  const sampler = new EventLoopDelay(start)
   const collect = (): void => {
     const delays = sampler.take()
     for (const { statistic, gauge } of gauges) gauge.set(delays[statistic] / 1_000)
@@ -58,7 +64,7 @@ export function replaceDelayGauges(registry: Registry): void {
   })
 }
 
-function startSampling(intervalMs: number): IntervalHistogram {
+export function startSampling(intervalMs: number): IntervalHistogram {
   const histogram = monitorEventLoopDelay({ resolution: intervalMs })
   histogram.enable()
   return histogram

@@ -72,4 +72,6 @@ test('a dial that hangs does not hold up the search of the other listeners', asy
 
   target = { host: '127.0.0.1', port: hung.address().port }
   await other.log.logged('upstream connected', endpointIds.length - 1)
+  // The remaining listener still waits for its dial.
+  expect(other.log.count('upstream connected')).toBe(endpointIds.length - 1)
 })
