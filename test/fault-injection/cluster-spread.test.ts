@@ -41,6 +41,8 @@ class World {
     const world = new World(policy, gracePeriod)
     for (const id of ['n1', 'n2', 'n3']) world.gossips.set(id, await freeAddress())
     await world.startNodes(['n1', 'n2', 'n3'])
+    // Nodes that start together can be ready before they know each other's two addresses.
+    for (const { log } of world.nodes.values()) await log.logged('node advertised an address', 4)
     world.upstreamAddress = await world.upstream.listen(world.upstreamAddress, 'upstream')
     world.proxyAddress = await world.proxies.listen(world.proxyAddress, 'proxy')
     onTestFinished(async () => {
