@@ -4,7 +4,7 @@ import { simple } from 'acorn-walk'
 /**
  * Rewrites `a.b = () => {}` to the equivalent `a.b = (0, () => {})` in an ES module.
  *
- * V8 takes a function literal that is assigned to a property for a method, and unoptimized code
+ * V8 treats a function literal that is assigned to a property as a method, and unoptimized code
  * allocates it in the old generation. Every class field that holds a function compiles to such an
  * assignment. The function then keeps its instance, and so a whole request, alive until a full GC.
  * V8 may conclude that requests are long-lived and pretenure them for good, which costs a node 10 %

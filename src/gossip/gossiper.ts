@@ -52,7 +52,7 @@ const TIMER_SLACK_MS = 1
 const RECEIVE_TIMEOUT_INTERVALS = 5
 /**
  * The time between a standalone node's ticks, in gossip intervals. At the normal rate, ticks would
- * be a third of its idle CPU time. AwakeClock takes twice this time for a stall.
+ * be a third of its idle CPU time. Must stay well below AwakeClock's stall threshold.
  */
 const STANDALONE_TICK_INTERVALS = 5
 

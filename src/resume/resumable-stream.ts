@@ -465,7 +465,10 @@ export class ResumableStream implements Stream, BufferHolder, PathHandler, Recei
     this.path?.requestPong(nowMs)
   }
 
-  /** As for a yamux stream. Once both directions have ended, no consumer is left to time out. */
+  /**
+   * How long a closing stream may go without progress. Once both directions have ended, no consumer
+   * is left to time out.
+   */
   private get idleTimeoutMs(): number {
     const { gracefulCloseTimeoutMs, halfCloseTimeoutMs } = DEFAULT_SESSION_CONFIG
     // On a slow path, the peer may be receiving data that it has not acknowledged yet.
