@@ -7,36 +7,36 @@ import { formatUsage } from './usage.ts'
 
 /** The rows of `piko --help` by group. Each row names one or more nouns and says what they do. */
 export const HELP_GROUPS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
-  Share: { 'http, tcp, whoami': 'Share a local port; see your account and shares' },
+  Share: { 'http, tcp, whoami': 'Share a local port; see your shares' },
   Connect: {
-    'agent, forward': 'Expose a local service; connect to a remote one',
+    'agent, forward': 'Expose a local service; reach a remote one',
     'endpoint, tunnel': 'List endpoints and their errors; block them',
     'port, service': 'Open public TCP ports; manage services',
   },
   Access: {
-    rule: 'Require a password or login; see rule history',
-    'token, key, account': 'Manage tokens and signing keys; list accounts',
+    rule: 'Require a password or login; see history',
+    'token, key, account': 'Manage tokens and keys; list accounts',
     'tenant, certificate': 'Manage tenants and TLS certificates',
   },
   Fleet: {
-    'join-key, enroll': 'Create a join key, then enroll a device with it',
+    'join-key, enroll': 'Create a join key; enroll a device with it',
     'device, listener': 'List, approve, revoke and configure agents',
-    'release, rollout, upgrade': 'Sign a build; update agents in stages or now',
+    'release, rollout, upgrade': 'Sign builds; update agents in stages or now',
   },
   Observe: {
-    'status, problem': 'See a summary of the cluster and what is wrong',
-    'doctor, health': 'Diagnose a connection; probe a node or agent',
-    'event, request, capture': 'Read the audit log; watch or record requests',
+    'status, problem': 'See a cluster summary and what is wrong',
+    'doctor, health': 'Diagnose a connection; run a health check',
+    'event, request, capture': 'Read the audit log; watch or record traffic',
     'usage, limit, ban': 'See usage and limits; lift bans',
   },
   Operate: {
-    'init, server, config': 'Set up and run a node; check its configuration',
-    'node, cluster, backup': 'Inspect and drain nodes; back up and restore',
+    'init, server, config': 'Set up and run a node; check its settings',
+    'node, cluster, backup': 'Inspect or drain nodes; back up and restore',
     'install, uninstall': 'Run a node or agent as a systemd service',
   },
   CLI: {
-    'login, logout, context': 'Save URLs and tokens; switch between clusters',
-    'completion, version': 'Print a shell completion script or the version',
+    'login, logout, context': 'Save URLs and tokens; switch clusters',
+    'completion, version': 'Print shell completions or the version',
   },
 }
 
@@ -53,6 +53,7 @@ const MAIN_HELP_HINT =
 const MORE_HELP_HINT = 'Run "piko help <command>" to see a command\'s flags and examples.'
 
 const COLUMNS_MIN = 60
+const COLUMN_GAP = 2
 
 interface HelpTopic {
   readonly words: readonly string[]
@@ -94,12 +95,27 @@ function formatHelp(
 }
 
 function formatMainHelp(columns: number): string[] {
-  const lines = Object.entries(HELP_GROUPS).flatMap(([title, rows]) =>
-    Object.entries(rows).flatMap(([nouns, text], index) =>
-      wrapText((index === 0 ? `${title}:` : '').padEnd(9) + nouns.padEnd(24), text, columns),
-    ),
+  const rows = Object.entries(HELP_GROUPS).flatMap(([title, group]) =>
+    Object.entries(group).map(([nouns, text], index) => ({
+      labels: [index === 0 ? `${title}:` : '', nouns],
+      text,
+    })),
   )
+  const lines = formatColumns(rows, columns)
   return [INTRODUCTION, ...lines, '', ...wrapText('', MAIN_HELP_HINT, columns)]
+}
+
+/** A row of a help table: cells that stay on one line, followed by text that wraps. */
+interface HelpRow {
+  readonly labels: readonly string[]
+  readonly text: string
+}
+
+/** Aligns the rows. Each label column is as wide as its longest cell, plus a gap. */
+function formatColumns(rows: readonly HelpRow[], columns: number): string[] {
+  const pad = (label: string, index: number): string =>
+    label.padEnd(Math.max(...rows.map(({ labels }) => labels[index]?.length ?? 0)) + COLUMN_GAP)
+  return rows.flatMap(({ labels, text }) => wrapText(labels.map(pad).join(''), text, columns))
 }
 
 /** Formats the help for a group of commands, such as `piko agent --help`. */
@@ -129,12 +145,9 @@ function formatSubcommands(
     const path = getCommandPaths(command).find((candidate) => beginsWith(candidate, words))
     if (path === undefined || path.length === words.length) return []
     const text = replacedBy === undefined ? summary : `Old form of "piko ${replacedBy}"`
-    return [[path.join(' '), text] as const]
+    return [{ labels: [`  ${path.join(' ')}`], text }]
   })
-  if (rows.length === 0) return []
-  const width = Math.max(...rows.map(([path]) => path.length)) + 3
-  const lines = rows.flatMap(([path, text]) => wrapText(`  ${path.padEnd(width)}`, text, columns))
-  return ['Commands:', ...lines, '']
+  return rows.length === 0 ? [] : ['Commands:', ...formatColumns(rows, columns), '']
 }
 
 /**
