@@ -161,3 +161,34 @@ test.each([
   expect({ code, stdout }).toEqual({ code: 2, stdout: '' })
   expect(stderr).toMatch(new RegExp(`^${flag}.* is empty`))
 })
+
+const create = async (flags: string) =>
+  piko('token', 'create', '--key', 'k'.repeat(32), ...flags.split(' '))
+
+test.each([
+  ['--connect *', 'network service that matches *,'],
+  ['--connect site,acme-*', 'network service that matches acme-*,'],
+  ['--endpoints *', 'network service that matches *,'],
+  ['--sub ann', 'every endpoint and network service,'],
+  ['--connect site', undefined],
+  ['--connect site-a,site-b', undefined],
+  ['--endpoints * --connect site', undefined],
+  ['--user ann --connect site', undefined],
+  ['--listen *', undefined],
+])('"token create --targets" with %s warns: %s', async (flags, warning) => {
+  const { stdout, stderr } = await create(`--targets 10.0.0.7:22 ${flags}`)
+  expect(/warning: .*/.exec(stderr)?.[0]).toEqual(warning && expect.stringContaining(warning))
+  expect(await verdict(stdout.trim(), [createHmacKey('k'.repeat(32))])).toMatchObject({
+    targets: ['10.0.0.7:22'],
+  })
+})
+
+test('"token create" prints only the token on stdout, and its expiry on stderr', async () => {
+  const { stdout, stderr } = await create('--connect *')
+  expect(stdout).toMatch(/^[\w-]+\.[\w-]+\.[\w-]+\n$/)
+  const { iat, exp } = JSON.parse(Buffer.from(stdout.split('.')[1], 'base64url').toString())
+  expect(exp - iat).toBe(24 * 3_600)
+  const [, time] = /^The token expires at (\S+) .*\n$/.exec(stderr)
+  expect(Date.parse(time)).toBe(exp * 1_000)
+  expect((await create('--expires-in 0')).stderr).toBe('The token never expires.\n')
+})

@@ -78,7 +78,9 @@ const tokenFlags = section({
   hosts: list({ ifEmpty: 'harmless', help: 'Hosts that listeners with this token may claim.' }),
   targets: allowList({
     ifEmpty: 'refused',
-    help: "Restrict the token to these targets in an agent's network. By default, all are allowed.",
+    help:
+      'Targets that the token may request from a network endpoint. By default, all are allowed. ' +
+      'Does not apply to network services or other endpoints in --connect.',
     check: (targets) =>
       targets.some((target) => target.includes('@'))
         ? "a token's targets cannot expire individually: set an expiry on the token"
@@ -108,11 +110,12 @@ const tokenCreateCommand = definePlainCommand({
   arguments: '',
   summary: 'Create a token for an agent, a client or an operator',
   description:
-    'Signs a token with your key and prints it. Create the key with "piko key generate". ' +
-    'Without --user, --endpoints, --listen, --connect or --admin, the token allows all endpoints.',
+    'Signs a token with a key from "piko key generate". Prints the token on stdout, and its ' +
+    'expiry on stderr. Without --user, --endpoints, --listen, --connect or --admin, the token ' +
+    'allows all endpoints.',
   examples: [
     'piko token create --key-file signing.pem --user ann --expires-in 2160h',
-    'piko token create --key-file signing.pem --sub device-17 --endpoints orders',
+    'piko token create --key-file signing.pem --sub device-17 --listen orders --expires-in 365d',
     'piko token create --key-file admin.key --admin read --expires-in 1h',
     'piko token create --key-file admin.key --admin join-key:write,device:read --tenant acme',
     'piko token create --key-file signing.pem --connect shop --link https://shop.piko.example.com/',
@@ -128,8 +131,8 @@ const tokenCreateCommand = definePlainCommand({
     const key = await readSigningKey(flags.key.reveal())
     warnAboutSecret(flags.key.reveal(), context)
     const claims = buildClaims(applyUserPreset(flags), Date.now())
-    const adminWarning = findAdminWarning(flags)
-    if (adminWarning !== undefined) context.warn(`piko: warning: ${adminWarning}\n`)
+    for (const warning of [findAdminWarning(flags), findTargetsWarning(flags)])
+      if (warning !== undefined) context.warn(`piko: warning: ${warning}\n`)
     if (flags.link === '') context.print(`${await signToken(claims, key)}\n`)
     else {
       const url = parseShareLinkUrl(flags.link)
@@ -137,9 +140,18 @@ const tokenCreateCommand = definePlainCommand({
         `${withToken(url, await signToken(toShareLinkClaims(claims, flags, url), key))}\n`,
       )
     }
+    const subject = flags.link === '' ? 'token' : 'link'
+    context.warn(`The ${subject} ${describeExpiry(claims.exp)}.\n`)
     return ExitCode.ok
   },
 })
+
+/** `exp` is the claim, in seconds since the Unix epoch. */
+function describeExpiry(exp: number | undefined): string {
+  if (exp === undefined) return 'never expires'
+  const time = new Date(exp * 1_000).toISOString().replace('.000Z', 'Z')
+  return `expires at ${time} (set by --expires-in)`
+}
 
 /** Warns about stray characters in an HMAC secret. In PEM and JWKS they are harmless. */
 function warnAboutSecret(key: string, context: CommandContext): void {
@@ -219,6 +231,25 @@ function findAdminWarning(flags: ConfigOf<typeof tokenFlags>): string | undefine
   if (flags.user === '' && ENDPOINT_FLAGS.every((name) => flags[name].length === 0))
     return undefined
   return `an endpoint list does not limit --admin ${admin}; to limit admin access, ${remedy}`
+}
+
+/**
+ * Warns if the token may connect to endpoints that the flags do not name. Any of them can be a
+ * network service, whose fixed target is not checked against the token's targets.
+ */
+function findTargetsWarning(flags: ConfigOf<typeof tokenFlags>): string | undefined {
+  const { targets, endpoints, listen, connect, user } = flags
+  if (targets.length === 0) return undefined
+  const patterns = connect.length > 0 ? connect : endpoints
+  const wildcards = patterns.filter((pattern) => pattern.endsWith('*'))
+  const isUnscoped =
+    patterns.length + listen.length === 0 && user === '' && parseAdminFlag(flags.admin) === ''
+  if (!isUnscoped && wildcards.length === 0) return undefined
+  const scope = isUnscoped ? '' : ` that matches ${wildcards.join(' or ')}`
+  return (
+    `the token can connect to every endpoint and network service${scope}, even one whose ` +
+    "address is not in --targets; to prevent that, list only the network's endpoint in --connect"
+  )
 }
 
 function parseShareLinkUrl(input: string): URL {

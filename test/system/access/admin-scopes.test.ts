@@ -378,7 +378,7 @@ test('the CLI creates a bound token, whose commands need no --tenant', async () 
   const { stdout: token, stderr } = await create(
     '--admin endpoint:read,join-key:write --tenant acme',
   )
-  expect(stderr).toBe('')
+  expect(stderr).not.toContain('warning')
   const piko = async (line) =>
     runPiko(`${line} ${atNode(scene.node)}`, { env: { PIKO_ADMIN_TOKEN: token.trim() } })
   for (const line of ['endpoint list', 'endpoint get shop', 'join-key list'])
