@@ -1,12 +1,13 @@
 import { AGENT_NAME_RULE, isAgentName } from '../protocol/enrollment.ts'
 import { PikoError } from '../sdk/connect/piko-error.ts'
-import { hasIdentityKey } from '../sdk/enrollment/state-dir.ts'
+import { hasIdentityKey, loadOrCreateKey } from '../sdk/enrollment/state-dir.ts'
 import { EnrolledAgent } from '../sdk/enrollment/enrolled-agent.ts'
 import { withFileVariant } from '../config/schema/file-fields.ts'
 import type { SecretText } from '../config/schema/secret-text.ts'
 import type { Diagnostic } from '../config/schema/section.ts'
 import { bearerToken } from '../config/schema/text-fields.ts'
 import type { ClientTls } from '../net/tls/client-tls.ts'
+import { toError } from '../std/errors.ts'
 
 /** Defines the join key settings. If `basic` is true, they appear in the command's short help. */
 export function joinKeyFields(basic: boolean) {
@@ -63,14 +64,23 @@ export function* validateEnrollment({
   }
 }
 
-/**
- * Reports a missing join key file, unless the agent has already enrolled. Used by
- * `piko config check`.
- */
-export function* checkJoinKeyFile({ stateDir, connect }: EnrollmentSettings): Iterable<Diagnostic> {
-  if (connect.joinKeyFile === '' || connect.joinKey.isSet || hasIdentityKey(stateDir)) return
-  const text = 'connect.join_key_file contains no join key, and the agent has not enrolled yet'
-  yield { at: 'connect', text }
+/** For `config check`: reports an unusable private key, or a missing join key. */
+export function* checkEnrollmentFiles(settings: EnrollmentSettings): Iterable<Diagnostic> {
+  const { stateDir } = settings
+  if (isJoinKeyMissing(settings)) {
+    const text = 'connect.join_key_file contains no join key, and the agent has not enrolled yet'
+    yield { at: 'connect', text }
+  }
+  try {
+    if (stateDir !== '' && hasIdentityKey(stateDir)) loadOrCreateKey(stateDir, false)
+  } catch (error) {
+    yield { at: 'state_dir', text: toError(error).message }
+  }
+}
+
+/** Whether the join key file has no key, and the agent has not enrolled yet. */
+function isJoinKeyMissing({ stateDir, connect }: EnrollmentSettings): boolean {
+  return connect.joinKeyFile !== '' && !connect.joinKey.isSet && !hasIdentityKey(stateDir)
 }
 
 /** Creates the enrolled agent, loading or generating its key pair. Throws a PikoError. */
@@ -87,7 +97,7 @@ export function createEnrolledAgent(
   },
 ): EnrolledAgent {
   const { url, name, joinKey, timeoutMs, proxyUrl } = connect
-  if ([...checkJoinKeyFile({ stateDir, connect })].length > 0) {
+  if (isJoinKeyMissing({ stateDir, connect })) {
     const text = `${connect.joinKeyFile} is missing or has no key: enroll with a join key first`
     throw new PikoError('invalid-option', text)
   }

@@ -1,4 +1,3 @@
-import { path } from '../config/schema/file-fields.ts'
 import { duration, flag, integer } from '../config/schema/number-fields.ts'
 import { items, section } from '../config/schema/section.ts'
 import type { ConfigOf } from '../config/schema/section.ts'
@@ -9,12 +8,13 @@ import type { connectionLogSection } from '../log/access-log-settings.ts'
 import { logSection } from '../log/settings.ts'
 import { connectFields, validateEndpointIdLengths } from '../net/connect-settings.ts'
 import { streamSection } from '../mux/settings.ts'
+import { getCollectorFileWarnings } from '../tracing/collector-tls.ts'
 import { agentTracingSection } from '../tracing/settings.ts'
 import { workerCountField } from '../workers/worker-count.ts'
 import {
   validateEnrollment,
   joinKeyFields,
-  checkJoinKeyFile,
+  checkEnrollmentFiles,
   STATE_DIR_HELP,
 } from './enrollment-settings.ts'
 import {
@@ -23,6 +23,11 @@ import {
   networkListenerFields,
   tcpListenerFields,
 } from './listener-settings.ts'
+import {
+  allowLimitFile,
+  checkAllowLimitFile,
+  getAllowLimitWarnings,
+} from './network/allow-limit-settings.ts'
 
 export const NO_LISTENERS_ERROR = 'no listeners configured'
 
@@ -137,14 +142,6 @@ const commonFields = {
   }),
 }
 
-const allowLimitFile = path({
-  ifEmpty: 'deliberate',
-  variable: 'PIKO_ALLOW_LIMIT_FILE',
-  help:
-    'YAML file that narrows the allowlists of network listeners: a target must be allowed by ' +
-    'both the listener and this file. Changes to its contents apply immediately.',
-})
-
 /** `piko agent start`: all settings, with listeners from YAML. */
 export const agentConfig = section(
   {
@@ -164,7 +161,14 @@ export const agentConfig = section(
       yield* validateEndpointIdLengths('listeners', listeners, connect.tenantId)
       if (listeners.length === 0) yield NO_LISTENERS_ERROR
     },
-    checkFiles: checkJoinKeyFile,
+    *checkFiles(config) {
+      yield* checkEnrollmentFiles(config)
+      yield* checkAllowLimitFile(config.allowLimitFile)
+    },
+    *getFileWarnings(config, context) {
+      yield* getAllowLimitWarnings(config.allowLimitFile, context)
+      yield* getCollectorFileWarnings(config.tracing, context.env)
+    },
   },
 )
 

@@ -65,7 +65,8 @@ function parseJwksUri({ jwks_uri: uri }: IssuerMetadata, issuer: string): URL {
   throw new Error("the jwks_uri in the issuer's metadata must use https")
 }
 
-function loadRootCas(path: string): ClientTls {
+/** Reads an issuer's `root_cas`. Throws if the file is unusable. */
+export function loadRootCas(path: string): ClientTls {
   const content = readText(path)
   if ('refused' in content) throw new Error(`${path} ${content.refused}`)
   return new ClientTls({ rootCas: content.text })

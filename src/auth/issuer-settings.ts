@@ -4,6 +4,8 @@ import { type ConfigOf, type Diagnostic, items, list, section } from '../config/
 import { bearerToken, choice, secret, text, url } from '../config/schema/text-fields.ts'
 import { parseHostPattern } from '../net/http/host-pattern.ts'
 import { checkCaFile } from '../net/tls/settings.ts'
+import { describeError } from '../std/errors.ts'
+import { loadRootCas } from './issuer-keys.ts'
 import { callerFields, validateCallerSettings } from './caller-settings.ts'
 import { fillTemplate, parseTemplate, validateTemplate } from './claim-template.ts'
 import { parseDomainPattern } from './claims.ts'
@@ -171,9 +173,20 @@ const issuerSection = section(
         yield { at: 'jwks_url', text: 'jwks url cannot hold a password' }
       }
     },
-    checkFiles: ({ rootCas }) => checkCaFile(rootCas, 'root_cas'),
+    checkFiles: ({ rootCas }) => checkRootCas(rootCas),
   },
 )
+
+/** Also parses each certificate, because `loadRootCas` silently stops at a corrupt one. */
+function checkRootCas(file: string): Diagnostic[] {
+  const errors = [...checkCaFile(file, 'root_cas')]
+  try {
+    if (file !== '' && errors.length === 0) loadRootCas(file)
+    return errors
+  } catch (error) {
+    return [{ at: 'root_cas', text: `root cas ${describeError(error)}` }]
+  }
+}
 
 export type IssuerConfig = ConfigOf<typeof issuerSection>
 

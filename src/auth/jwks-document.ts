@@ -6,7 +6,12 @@ import type { ClientTls } from '../net/tls/client-tls.ts'
 import { CodedError } from '../std/errors.ts'
 import { unquote } from '../std/key-text.ts'
 import { isObject } from '../std/shape.ts'
-import { parseJwk, type VerificationKey } from './verification-key.ts'
+import {
+  describeTooShort,
+  isSecretShorterThan,
+  parseJwk,
+  type VerificationKey,
+} from './verification-key.ts'
 
 /** Maximum size of a fetched document. Real key sets are only a few kilobytes. */
 const DOCUMENT_BYTES_MAX = 256 * 1024
@@ -92,6 +97,17 @@ export function parseJwks(text: string, isPublic = false): ParsedJwks {
   if (keys.length === 0 && unusableReasons.length > 0)
     throw new Error('none of the keys can verify signatures')
   return { keys, unusableReasons }
+}
+
+/** Drops the HMAC keys that are shorter than `minKeyBytes`. Throws if that drops every key. */
+export function withoutShortKeys(
+  keys: readonly VerificationKey[],
+  minKeyBytes: number,
+): readonly VerificationKey[] {
+  const keptKeys = keys.filter((key) => !isSecretShorterThan(key, minKeyBytes))
+  if (keptKeys.length === 0 && keys.length > 0)
+    throw new Error(`every key in the set ${describeTooShort(minKeyBytes)}`)
+  return keptKeys
 }
 
 const SECRET_KEY_REASON = 'HMAC keys and private keys are not allowed in a public key set'

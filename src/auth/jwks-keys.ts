@@ -3,7 +3,7 @@ import { Backoff } from '../std/backoff.ts'
 import { describeError } from '../std/errors.ts'
 import { type IssuerLocation, type FetchedKeySet, readIssuerKeys } from './issuer-keys.ts'
 import type { IssuerMetadata } from './issuer-metadata.ts'
-import { parseJwks, readDocument } from './jwks-document.ts'
+import { parseJwks, readDocument, withoutShortKeys } from './jwks-document.ts'
 import { findMatchingKeys, type KeySource, type RefreshOutcome } from './key-source.ts'
 import {
   describeTooShort,
@@ -184,9 +184,7 @@ export class JwksKeys implements KeySource {
 
   private dropShortKeys(keys: readonly VerificationKey[]): readonly VerificationKey[] {
     const { minKeyBytes = 0, logger } = this.options
-    const keptKeys = keys.filter((key) => !isSecretShorterThan(key, minKeyBytes))
-    if (keptKeys.length === 0 && keys.length > 0)
-      throw new Error(`every key in the set ${describeTooShort(minKeyBytes)}`)
+    const keptKeys = withoutShortKeys(keys, minKeyBytes)
     if (keys.some((key) => isSecretShorterThan(key, HMAC_BYTES_MIN))) {
       const text =
         `an HMAC key in the key set ${describeTooShort(HMAC_BYTES_MIN)} ` +

@@ -12,7 +12,7 @@ import { sharedSecret, text, url } from '../config/schema/text-fields.ts'
 import { hostPattern } from '../net/http/host-settings.ts'
 import { toError } from '../std/errors.ts'
 import { issuerItems, validateIssuers } from './issuer-settings.ts'
-import { parseJwks, readJwksFile } from './jwks-document.ts'
+import { parseJwks, readJwksFile, withoutShortKeys } from './jwks-document.ts'
 import {
   parseEcdsaKeys,
   describeTooShort,
@@ -264,15 +264,20 @@ function* validateAuth(auth: AuthConfig): Generator<Diagnostic> {
   yield* validatePublicKeys('ecdsa', ecdsaPublicKey, parseEcdsaKeys)
 }
 
-function* validateKeySetFiles({ jwks, issuers }: AuthConfig): Generator<Diagnostic> {
-  yield* validateKeySetFile(jwks.endpoint, 'jwks')
+function* validateKeySetFiles({ jwks, issuers, minKeyBytes }: AuthConfig): Generator<Diagnostic> {
+  yield* validateKeySetFile(jwks.endpoint, 'jwks', minKeyBytes)
   for (const { jwksUrl } of issuers) yield* validateKeySetFile(jwksUrl, 'issuers')
 }
 
-function* validateKeySetFile(endpoint: string, at: 'jwks' | 'issuers'): Generator<Diagnostic> {
+function* validateKeySetFile(
+  endpoint: string,
+  at: 'jwks' | 'issuers',
+  minKeyBytes = 0,
+): Generator<Diagnostic> {
   if (!/^file:/i.test(endpoint)) return
   try {
-    parseJwks(readJwksFile(new URL(endpoint)), at === 'issuers')
+    const { keys } = parseJwks(readJwksFile(new URL(endpoint)), at === 'issuers')
+    withoutShortKeys(keys, minKeyBytes)
   } catch (error) {
     yield { at, text: `the key set ${endpoint} is unusable: ${toError(error).message}` }
   }

@@ -192,8 +192,23 @@ const pair = new TestCa().issue()
 const TLS = `cert: ${pair.cert}, key: ${pair.key}`
 const cutOff = file('cut.pem', readFileSync(pair.cert, 'utf8').slice(0, 300))
 const TENANT = 'upstream: { tenants: [{ id: a, auth: { rsa_public_key_file: /no/a } }] }'
+const limited = (path: string) => `${listener()}allow_limit_file: ${path}\n`
+const SHORT_KEY_SET = file('short.json', '{"keys": [{"kty": "oct", "k": "c2hvcnQ"}]}')
+const LATIN1_CA = file(
+  'latin1.pem',
+  Buffer.from(`# \u00e9\n${readFileSync(pair.cert, 'utf8')}`, 'latin1'),
+)
+const ISSUER = 'issuer: "https://a", audience: a, mappings: [{ claims: { sub: a }, listen: [a] }]'
+file('agent.key', 'not a key')
 
 test.each([
+  [limited('/no/a'), 'allow limit file /no/a cannot be read: no such file'],
+  [limited(folder), 'it is a directory'],
+  [limited(file('unclosed.yaml', 'listeners: [')), 'is not valid YAML'],
+  [limited(file('typo.yaml', 'listners: []')), 'must have a "listeners" list'],
+  [`${listener()}state_dir: ${folder}`, 'agent.key cannot be read as a private key'],
+  [auth(`{ min_key_bytes: 32, jwks: { endpoint: "file://${SHORT_KEY_SET}" } }`), 'every key in'],
+  [auth(`issuers: [{ ${ISSUER}, root_cas: ${LATIN1_CA} }]`), 'is not UTF-8 text'],
   ['proxy: { tls: { cert: /no/a, key: /no/b } }', 'proxy: tls: cert /no/a does not exist'],
   [`admin: { tls: { ${TLS}, client_cas: ${cutOff} } }`, 'truncated'],
   [`proxy: { tls: { ${TLS}, certs: [{ cert: ${cutOff}, key: /no/b }] } }`, 'truncated'],
@@ -220,6 +235,13 @@ test.each([
     expect(await check(yaml, '--skip-files')).toMatchObject({ code: 0, stderr: '' })
   },
 )
+
+test('config check warns about the invalid entries of a limit file, after expanding variables', async () => {
+  const path = file('limit.yaml', 'listeners: [{ endpoint_id: $SET, allow: [a:1, typo] }]')
+  const { code, stderr } = await check(limited(path))
+  expect(code).toBe(0)
+  expect(stderr.match(/\S+ permits nothing/g)).toEqual(['"typo" permits nothing'])
+})
 
 test('config check reads a configuration from a pipe and detects which program it is for', async () => {
   const pipe = join(folder, 'pipe')

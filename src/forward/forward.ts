@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs'
 import { ForwardedPort } from '../sdk/forwarded-port.ts'
 import type { Reloadable } from '../config/reload/config-reload.ts'
 import type { Logger } from '../log/logger.ts'
@@ -13,7 +12,6 @@ import type { PikoError } from '../sdk/connect/piko-error.ts'
 import { buildHttpUrl } from '../sdk/connect/piko-url.ts'
 import type { DialStreamOptions } from '../sdk/dial-stream.ts'
 import { parseTarget } from '../protocol/target.ts'
-import { describeError } from '../std/errors.ts'
 import { formatHostPort, type HostPort } from '../std/host-port.ts'
 import { buildDialPlan } from './dial-plan.ts'
 import { discardIfRevoked, type ForwardLogin, getLoginHint, isLoginGone } from './forward-login.ts'
@@ -122,7 +120,7 @@ export class Forward implements Reloadable<ForwardConfig> {
 
   private async updatePorts(): Promise<readonly PortEntry[]> {
     const { ports, connect, tokenDir } = this.config
-    if (tokenDir !== '' && !existsSync(tokenDir))
+    if (this.router.tokens.isDirectoryMissing())
       this.portLogger.warn('token_dir does not exist', { path: tokenDir })
     const withTenant = (port: PortConfig): PortConfig =>
       port.tenantId !== '' || port.allEndpoints ? port : { ...port, tenantId: connect.tenantId }
@@ -131,12 +129,9 @@ export class Forward implements Reloadable<ForwardConfig> {
 
   /** Only warns, because each connection looks for the token again. */
   private checkToken(entry: PortEntry): void {
-    try {
-      this.router.tokens.read(entry.config.tenantId, entry.config.tokenFile)
-    } catch (error) {
-      const reason = describeError(error)
+    const reason = this.router.tokens.findError(entry.config.tenantId, entry.config.tokenFile)
+    if (reason !== undefined)
       this.portLogger.warn('port has no token', { ...toPortFields(entry), reason })
-    }
   }
 
   private createPort(entry: PortEntry): ForwardedPort {

@@ -13,6 +13,7 @@ import {
 } from '../net/connect-settings.ts'
 import { isTenantId } from '../net/endpoint-id.ts'
 import { LOCAL_ADDRESS_FORMS, parseLocalAddress, validateProxyAddress } from './local-address.ts'
+import { TenantTokens } from './tenant-tokens.ts'
 
 const targetField = text({
   ifEmpty: 'harmless',
@@ -147,6 +148,17 @@ export const forwardConfig = section(
       yield* validateEndpointIdLengths('ports', ports, connect.tenantId)
       // An empty list is deliberate, but a file without the key may be half written.
       if (!isPresent('ports')) yield 'no ports configured'
+    },
+    // These are warnings, as at startup, because each connection looks for its token again.
+    *getFileWarnings(config) {
+      const tokens = new TenantTokens(() => config)
+      if (tokens.isDirectoryMissing())
+        yield { at: 'token_dir', text: `token dir ${config.tokenDir} does not exist` }
+      for (const { addr, tenantId, tokenFile, allEndpoints } of config.ports) {
+        if (allEndpoints) continue
+        const error = tokens.findError(tenantId || config.connect.tenantId, tokenFile)
+        if (error !== undefined) yield { at: 'ports', text: `port ${addr}: ${error}` }
+      }
     },
   },
 )

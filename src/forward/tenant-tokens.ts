@@ -1,21 +1,28 @@
-import { readdirSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { readValueFile } from '../config/schema/secret-file.ts'
+import type { SecretText } from '../config/schema/secret-text.ts'
 import { unverifiedClaims } from '../net/http/token-claims.ts'
 import { PikoError } from '../sdk/connect/piko-error.ts'
+import { describeError } from '../std/errors.ts'
 import { normalizeToken } from '../std/key-text.ts'
-import type { ForwardConfig } from './settings.ts'
+
+/** The settings that determine where tokens come from. */
+interface TokenSettings {
+  readonly tokenDir: string
+  readonly connect: { readonly tenantId: string; readonly token: SecretText }
+}
 
 /** A directory can change twice within this time and keep its modification time. */
 const MTIME_RESOLUTION_MS = 2_000
 
 /** Finds each tenant's token. Files are read on every use, so that changes apply at once. */
 export class TenantTokens {
-  private readonly getConfig: () => ForwardConfig
+  private readonly getConfig: () => TokenSettings
   /** The file names in `token_dir` that have capitals, as of the directory's `version`. */
   private mixedCase = { version: '', names: [] as readonly string[] }
 
-  constructor(getConfig: () => ForwardConfig) {
+  constructor(getConfig: () => TokenSettings) {
     this.getConfig = getConfig
   }
 
@@ -43,6 +50,21 @@ export class TenantTokens {
     const token = normalizeToken(content.text)
     if (tenantId !== '') checkTenantClaim(token, tenantId, path)
     return token
+  }
+
+  /** Returns why `read` would fail now, if it would. */
+  findError(tenantId: string, tokenFile: string): string | undefined {
+    try {
+      this.read(tenantId, tokenFile)
+      return undefined
+    } catch (error) {
+      return describeError(error)
+    }
+  }
+
+  isDirectoryMissing(): boolean {
+    const { tokenDir } = this.getConfig()
+    return tokenDir !== '' && !existsSync(tokenDir)
   }
 
   /** Like `read`, for a tenant from a host name, which the client may have lowercased. */

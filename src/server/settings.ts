@@ -11,6 +11,7 @@ import { duration } from '../config/schema/number-fields.ts'
 import { section, type ConfigOf } from '../config/schema/section.ts'
 import { logSection } from '../log/settings.ts'
 import { streamSection } from '../mux/settings.ts'
+import { getCollectorFileWarnings } from '../tracing/collector-tls.ts'
 import { serverTracingSection } from '../tracing/settings.ts'
 import { adminSection } from './admin/settings.ts'
 import { limitsSection } from './limits/settings.ts'
@@ -91,10 +92,11 @@ export const serverConfig = section(
       ...validateStateDir(stateDir),
       ...validateStateUrlFiles(stateUrl),
     ],
-    *getWarning(config) {
+    getFileWarnings: ({ tracing }, { env }) => getCollectorFileWarnings(tracing, env),
+    *getWarning(config, { skipFiles }) {
       const { proxy, upstream } = config
       yield* stateUrlWarnings(config.stateUrl)
-      yield* getDownloadWarnings(config.downloads)
+      if (!skipFiles) yield* getDownloadWarnings(config.downloads)
       if (config.sharing.enabled && !isAuthEnabled(upstream.auth))
         yield { at: 'sharing', text: 'nobody has an account, because upstream.auth has no keys' }
       const sameSiteWarning = getSameSiteWarning(config)

@@ -4,9 +4,9 @@ import type { Counter } from '../metrics/counter.ts'
 import type { Family } from '../metrics/family.ts'
 import type { Metrics } from '../metrics/metrics.ts'
 import type { ClientTls } from '../net/tls/client-tls.ts'
-import { loadClientTls } from '../net/tls/client-tls-files.ts'
 import { describeError } from '../std/errors.ts'
 import { RepeatFilter } from '../std/repeat-filter.ts'
+import { loadCollectorTls, UNUSABLE_FILES_WARNING } from './collector-tls.ts'
 import { type Collector, resolveQueueLimits } from './environment.ts'
 import type { OtlpExporter } from './otlp-exporter.ts'
 import type { PartialSuccess } from './partial-success.ts'
@@ -106,10 +106,9 @@ export class SpanExporter {
   private loadTls(): ClientTls | undefined {
     const { collector, logger } = this.options
     try {
-      return loadClientTls({ ...collector.tls, serverName: '', insecureSkipVerify: false })
+      return loadCollectorTls(collector)
     } catch (error) {
-      const text = 'ignoring unusable certificate files set in OTEL_EXPORTER_OTLP_*'
-      logger.warn(text, { reason: describeError(error) })
+      logger.warn(UNUSABLE_FILES_WARNING, { reason: describeError(error) })
       return undefined
     }
   }

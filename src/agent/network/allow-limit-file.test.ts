@@ -1,3 +1,4 @@
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { LogWatch } from '../../../test/support/piko/log-watch.ts'
 import { settingsFile } from '../../../test/support/piko/piko.ts'
@@ -28,4 +29,23 @@ test.each([
   ['text', undefined, 0],
 ])('AllowLimitFile: listeners: %s', (listeners, ...expected) => {
   expect(load(listeners)).toEqual(expected)
+})
+
+test('an unreadable file denies everything only until a limit has loaded, and a missing file does not', () => {
+  const path = settingsFile('listeners: []')
+  const limits = []
+  const onLoaded = (loaded) => limits.push(loaded)
+  const file = new AllowLimitFile({ path, env: undefined, logger: new LogWatch(), onLoaded })
+  const loadAfter = (create) => {
+    rmSync(path, { recursive: true, force: true })
+    create()
+    file.load()
+    return limits.splice(0)
+  }
+  expect(loadAfter(() => {})).toEqual([])
+  expect(loadAfter(() => mkdirSync(path))).toEqual([[]])
+  expect(
+    loadAfter(() => writeFileSync(path, 'listeners: [{ endpoint_id: a, allow: a:1 }]')),
+  ).toEqual([[{ endpointId: 'a', allow: ['a:1'] }]])
+  expect(loadAfter(() => mkdirSync(path))).toEqual([])
 })

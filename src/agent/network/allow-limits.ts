@@ -1,10 +1,6 @@
 import type { ListenerConfig } from '../settings.ts'
 import type { AllowLimit } from './limited-allowlist.ts'
-
-export interface EndpointAllowlist {
-  readonly endpointId: string
-  readonly allow: readonly string[]
-}
+import type { EndpointAllowlist } from './read-allow-limit-file.ts'
 
 /** The allowlists that restrict an agent's network listeners, in addition to their own. */
 export interface AllowLimits {

@@ -36,7 +36,7 @@ const configCheckCommand = definePlainCommand({
   arguments: `[${PROGRAM_NAMES.join('|')}] [<file>]`,
   summary: 'Check a configuration file',
   description:
-    'Validates the file and the keys and certificates it references, and prints all errors. ' +
+    'Validates the file, loads the files that it references, and prints all errors. ' +
     'If the file is valid, prints the resolved configuration, with defaults filled in and ' +
     "secrets masked. If the program is not given, it is inferred from the file's top-level " +
     'keys.',

@@ -10,7 +10,7 @@ import { flagName, toDisplayName } from '../schema/names.ts'
 import { parseBoolean } from '../schema/number-fields.ts'
 import type { Range } from '../diagnostics/source-file.ts'
 import type { ValueSource } from '../schema/setting-values.ts'
-import type { ChildSetting, Diagnostic, Items, Section } from '../schema/section.ts'
+import type { ChildSetting, Diagnostic, Items, LoadContext, Section } from '../schema/section.ts'
 import { getKeyOrigin, reportMissing, reportWrongShape, type SettingPath } from './setting-path.ts'
 import { LIST_SYNTAX, ValueReader } from './value-reader.ts'
 import { VariableDefaults } from './variable-defaults.ts'
@@ -53,6 +53,7 @@ export class Resolver {
   private readonly root: Section
   private readonly flags: FlagOccurrences
   private readonly files: FileMode
+  private readonly context: LoadContext
   /** The environment for expanding variables. Undefined if expansion is disabled. */
   private readonly env: Environment | undefined
   private readonly diagnostics: Diagnostics
@@ -65,6 +66,7 @@ export class Resolver {
   constructor(root: Section, sources: ResolverSources, diagnostics: Diagnostics) {
     const { flags, env = {}, expandEnv = false, files = 'read' } = sources
     this.files = files
+    this.context = { env, expandEnv, skipFiles: files === 'skip' }
     this.env = expandEnv ? env : undefined
     this.root = root
     this.flags = flags
@@ -106,12 +108,11 @@ export class Resolver {
       (child) => [child.key, this.resolveSetting(child, origins.getSettingPath(child))] as const,
     )
     const config: Record<string, unknown> = Object.fromEntries(resolvedEntries)
-    const skipFiles = this.files === 'skip'
-    const { diagnostics } = this
+    const { diagnostics, context } = this
     const skippedNames = resolveFileContents(keys.children, config, {
       diagnostics,
       origins: origins,
-      skipFiles,
+      skipFiles: context.skipFiles,
     })
     this.variableDefaults.apply(keys.children, config, origins)
     applyComputedDefaults(section.options.defaults?.(config) ?? {}, config, {
@@ -133,12 +134,12 @@ export class Resolver {
     if (diagnostics.list.length === errorCountBefore)
       report(section.options.check?.(config, isPresent))
     if (diagnostics.list.length === errorCountBefore && this.files === 'check') {
-      report(section.options.checkFiles?.(config))
+      report(section.options.checkFiles?.(config, context))
     }
     if (this.diagnostics.list.length === errorCountBefore) {
-      const warnings = [...(section.options.getWarning?.(config) ?? [])]
+      const warnings = [...(section.options.getWarning?.(config, context) ?? [])]
       if (this.files === 'check')
-        warnings.push(...(section.options.getFileWarnings?.(config) ?? []))
+        warnings.push(...(section.options.getFileWarnings?.(config, context) ?? []))
       for (const diagnostic of warnings) {
         const { location, text, origin } = this.locate(diagnostic, settingPath, matchedEntries)
         this.diagnostics.warnSection(location, text, origin)

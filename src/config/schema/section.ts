@@ -63,6 +63,15 @@ export type ConfigOf<Node> =
  */
 export type Diagnostic = string | { readonly at: string; readonly text: string }
 
+/** How the configuration is being loaded, for checks that read files. */
+export interface LoadContext {
+  readonly env: Readonly<Record<string, string | undefined>>
+  /** Whether `--config.expand-env` is set. */
+  readonly expandEnv: boolean
+  /** Whether `config check --skip-files` forbids opening files. */
+  readonly skipFiles: boolean
+}
+
 export interface SectionOptions<Fields extends Shape = Shape> {
   readonly help?: string
   readonly name?: string
@@ -99,12 +108,12 @@ export interface SectionOptions<Fields extends Shape = Shape> {
     config: ConfigOf<Section<Fields>>,
     isPresent: (name: string) => boolean,
   ): Iterable<Diagnostic>
-  /** For `config check`: validates the files that a valid section refers to, as startup would. */
-  checkFiles?(config: ConfigOf<Section<Fields>>): Iterable<Diagnostic>
+  /** For `config check`: loads the files that a valid section refers to, with startup's code. */
+  checkFiles?(config: ConfigOf<Section<Fields>>, context: LoadContext): Iterable<Diagnostic>
   /** For `config check`: returns warnings about files that passed `checkFiles`. */
-  getFileWarnings?(config: ConfigOf<Section<Fields>>): Iterable<Diagnostic>
+  getFileWarnings?(config: ConfigOf<Section<Fields>>, context: LoadContext): Iterable<Diagnostic>
   /** Returns warnings for a valid section, such as settings that have no effect. */
-  getWarning?(config: ConfigOf<Section<Fields>>): Iterable<Diagnostic>
+  getWarning?(config: ConfigOf<Section<Fields>>, context: LoadContext): Iterable<Diagnostic>
 }
 
 export function section<const Fields extends Shape>(

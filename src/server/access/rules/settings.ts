@@ -163,11 +163,11 @@ export const accessRuleSection = section(ruleFields, {
   },
   *checkFiles({ usersFile }) {
     if (usersFile === '') return
-    for (const error of readUsersFile(usersFile).errors) yield { at: 'usersFile', text: error }
+    for (const error of readUsersFile(usersFile).errors) yield { at: 'users_file', text: error }
   },
   *getFileWarnings({ usersFile }) {
     if (usersFile === '' || readUsersFile(usersFile).hashes?.size !== 0) return
-    yield { at: 'usersFile', text: `${usersFile} has no users; add one with htpasswd -B` }
+    yield { at: 'users_file', text: `${usersFile} has no users; add one with htpasswd -B` }
   },
 })
 
