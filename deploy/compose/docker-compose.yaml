@@ -9,7 +9,8 @@ services:
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
-    ports: ["8000:8000", "8001:8001"]
+    # IPv4 only: Docker relays IPv6 clients from a private address.
+    ports: ["0.0.0.0:8000:8000", "0.0.0.0:8001:8001"]
     healthcheck:
       test: ["CMD", "/usr/bin/piko", "health", "--ready"]
       interval: 5s

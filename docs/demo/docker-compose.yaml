@@ -34,14 +34,15 @@ services:
     image: nginx:1.27
     restart: unless-stopped
     depends_on: [piko-1, piko-2, piko-3]
-    ports: ['8000:8000', '8001:8001', '8002:8002']
+    # IPv4 only: Docker relays IPv6 clients from a private address.
+    ports: ['0.0.0.0:8000:8000', '0.0.0.0:8001:8001', '0.0.0.0:8002:8002']
     volumes: ['./nginx/nginx.conf:/etc/nginx/nginx.conf:ro']
     networks: [piko]
 
   prometheus:
     image: prom/prometheus:v3.1.0
     restart: unless-stopped
-    ports: ['9090:9090']
+    ports: ['0.0.0.0:9090:9090']
     volumes:
       - ./prometheus/prometheus.yml:/etc/prometheus/prometheus.yml:ro
       - ../../deploy/monitoring/alerts:/etc/prometheus/alerts:ro
@@ -52,7 +53,7 @@ services:
   grafana:
     image: grafana/grafana:11.4.0
     restart: unless-stopped
-    ports: ['3000:3000']
+    ports: ['0.0.0.0:3000:3000']
     environment:
       GF_AUTH_ANONYMOUS_ENABLED: 'true'
       GF_AUTH_ANONYMOUS_ORG_ROLE: Admin

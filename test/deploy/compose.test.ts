@@ -9,6 +9,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { createServer } from 'node:http'
+import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -32,6 +33,15 @@ function createHome(uid: number) {
   return { cwd, sh }
 }
 
+/** Docker would relay IPv6 clients from a private address, so nothing may listen for them. */
+async function expectIpv4Only(...ports: number[]) {
+  for (const port of ports) {
+    const socket = connect(port, '::1')
+    onTestFinished(() => void socket.destroy())
+    await expect(once(socket, 'connect')).rejects.toMatchObject({ code: 'ECONNREFUSED' })
+  }
+}
+
 test.each([0, 1_234])(
   'compose: the steps that piko init prints for user %i serve HTTPS',
   async (uid) => {
@@ -53,6 +63,7 @@ test.each([0, 1_234])(
     const [node] = JSON.parse(docker('inspect', 'piko-test-piko-1'))
     expect(node.Config.User).toBe(uid === 0 ? '65532:65532' : '1234:1234')
     expect(docker('port', node.Id, '8002')).toBe('127.0.0.1:8002')
+    await expectIpv4Only(443, 80)
     const mounted = node.Mounts.flatMap(({ Source }) => readdirSync(Source, { recursive: true }))
     expect(mounted.join()).not.toMatch(/signing\.pem|admin\.pem|admin\.token/)
     expect((await fetch('http://127.0.0.1:8002/api/v1/cluster')).status).toBe(401)
@@ -136,6 +147,7 @@ test('compose: in the example, requests reach the service, and the state outlive
   )
   docker('rm', '--force', 'compose-first')
   await compose('up --detach --wait')
+  await expectIpv4Only(8_000, 8_001)
   expect(await get(8_000, undefined, 'my-compose-service')).toBe('200')
   expect(await compose('exec -T piko piko status revocations')).toContain('sub:device')
 })

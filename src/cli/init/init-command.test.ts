@@ -231,7 +231,13 @@ test('the Compose node runs as the current user, and publishes the given address
   const flags = { ...COMPOSE, wildcard: true, 'proxy.bind-addr': '[::1]:8443' }
   expect((await generate('compose.yaml', flags)).services.piko).toMatchObject({
     user: '501:20',
-    ports: ['[::1]:8443:8000', '80:8080', '53:8053/tcp', '53:8053/udp', '127.0.0.1:8002:8002'],
+    ports: [
+      '[::1]:8443:8000',
+      '0.0.0.0:80:8080',
+      '0.0.0.0:53:8053/tcp',
+      '0.0.0.0:53:8053/udp',
+      '127.0.0.1:8002:8002',
+    ],
   })
 })
 
@@ -248,6 +254,8 @@ test.each([
   [{ ...COMPOSE, 'private-proxy': true }, '--private-proxy does not apply'],
   [{ ...COMPOSE, 'acme.dns.hook': 'hook' }, '--acme.dns.hook does not apply'],
   [{ ...COMPOSE, 'proxy.bind-addr': 'host:443' }, '--proxy.bind-addr needs an IP address'],
+  [{ ...COMPOSE, 'proxy.bind-addr': '[::]:443' }, '--proxy.bind-addr needs an IPv4 address'],
+  [{ ...COMPOSE, 'proxy.bind-addr': '[2001:db8::1]:443' }, 'needs an IPv4 address'],
   [{ ...COMPOSE, 'proxy.bind-addr': ':8002' }, 'cannot both use port 8002'],
   [{ ...COMPOSE, 'proxy.bind-addr': '192.0.2.1:80' }, 'cannot both use port 80'],
   [{ ...COMPOSE, image: 'https://registry.test/piko' }, 'image must look like'],

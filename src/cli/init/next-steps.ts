@@ -44,13 +44,16 @@ export function formatNetworkStep(config: InitConfig): string {
   const dnsAddr = getNameServerAddress(config)
   const table = formatDnsRecords(config, 'the public address of this machine')
   const ports = `${bindAddr.port} and ${redirectAddr.port}`
-  const step = `Create these DNS records, and open ports ${ports}:\n\n${table}`
+  const isIpv4Only = config.for === 'compose'
+  const ipv6Hint = isIpv4Only ? '\n\n   Create no AAAA record: the ports accept only IPv4.' : ''
+  const step = `Create these DNS records, and open ports ${ports}:\n\n${table}${ipv6Hint}`
   if (dnsAddr === undefined) return step
+  const recordTypes = isIpv4Only ? 'A' : 'A or AAAA'
   const forwardHint = dnsAddr.port === 53 ? '' : `, and forward it to port ${dnsAddr.port}`
   return `${step}
 
    Open port 53 too, for UDP and TCP${forwardHint}.
-   Keep the first record an A or AAAA record: an NS record must not name a CNAME.`
+   Keep the first record an ${recordTypes} record: an NS record must not name a CNAME.`
 }
 
 /**

@@ -1,4 +1,4 @@
-import { formatHostPort, type HostPort, isIpAddress } from '../../std/host-port.ts'
+import { formatHostPort, type HostPort, isIpAddress, isLoopback } from '../../std/host-port.ts'
 import { UsageError } from '../usage.ts'
 import { comment, formatYaml, type Mapping } from './format-yaml.ts'
 import type { Keys } from './generate-keys.ts'
@@ -81,7 +81,10 @@ function buildService(config: InitConfig, user: string): Mapping {
       `./config:${CONFIG_DIR}:ro,z`,
       `./state:${STATE_DIR}:z`,
     ]),
-    ports: comment('The admin port is published only on localhost.', listPorts(config)),
+    ports: comment(
+      'IPv4 only: Docker relays IPv6 clients from a private address. The admin port is local.',
+      listPorts(config),
+    ),
     restart: 'unless-stopped',
     stop_grace_period: comment('Lets in-flight requests finish.', '75s'),
     read_only: true,
@@ -104,8 +107,20 @@ function listPorts(config: InitConfig): string[] {
   ]
 }
 
+/**
+ * Publishes on IPv4 only. Without a host address, Docker also listens on IPv6, and its userland
+ * proxy relays those clients from the bridge's gateway address, which passes for a private client.
+ * An IPv6 network would keep their addresses only with ip6tables, which is off before Docker 27.
+ */
 function formatPublishedAddress(address: HostPort, flagName: string): string {
-  if (address.host === '') return String(address.port)
-  if (isIpAddress(address.host)) return formatHostPort(address)
-  throw new UsageError(`--${flagName} needs an IP address: Docker cannot publish on a host name`)
+  const host = address.host || '0.0.0.0'
+  if (!isIpAddress(host))
+    throw new UsageError(`--${flagName} needs an IP address: Docker cannot publish on a host name`)
+  if (host.includes(':') && !isLoopback(host)) {
+    throw new UsageError(
+      `--${flagName} needs an IPv4 address, because Docker would give all IPv6 clients one ` +
+        'private address; to serve IPv6, use --for vm',
+    )
+  }
+  return formatHostPort({ host, port: address.port })
 }
