@@ -23,6 +23,7 @@ import {
 } from './database/settings.ts'
 import { validateClusterJoin, ruleWarnings, findPortConflicts } from './node/port-exposure.ts'
 import { findUnknownTenants } from './hosts/host-settings.ts'
+import { findAmbiguousRangeSettings } from './access/ambiguous-range-warnings.ts'
 import { RuleProblems } from './access/rules/rule-problems.ts'
 import { findUnusableTenantRules } from './access/rules/rule-warnings.ts'
 import { validateSharedOrigins } from './access/public-neighbour.ts'
@@ -101,6 +102,7 @@ export const serverConfig = section(
         yield { at: 'sharing', text: 'nobody has an account, because upstream.auth has no keys' }
       const sameSiteWarning = getSameSiteWarning(config)
       if (sameSiteWarning !== undefined) yield { at: 'sharing', text: sameSiteWarning }
+      yield* findAmbiguousRangeSettings(config)
       yield* findUnusableTenantRules(proxy.access, upstream.tenantNamespaces)
       for (const warning of ruleWarnings(config, upstream.tenants)) {
         yield { at: 'proxy', text: `access: ${warning}` }

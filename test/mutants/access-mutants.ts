@@ -85,7 +85,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'port-trusts-proxy-address',
     file: 'src/server/proxy/dispatch.ts',
-    search: 'peer.isProxy && !hasProxiedPeer(socket)',
+    search: 'peer.mayBeProxy && !hasProxiedPeer(socket)',
     replace: 'false',
     why: 'All clients of a proxy meet the networks that list the proxy.',
     tests: ['test/system/tcp/tcp-ports.test.ts'],

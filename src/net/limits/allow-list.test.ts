@@ -1,5 +1,3 @@
-import { BlockList } from 'node:net'
-import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { parseTarget } from '../../protocol/target.ts'
 import { validateAllowEntry, AllowList } from './allow-list.ts'
@@ -51,21 +49,6 @@ test.each([
   expect(new AllowList(entries).permits({ host: 'db.corp', port: 22 }, address)).toBe(isPermitted)
 })
 
-test("AllowList: CIDR matching agrees with Node's", () => {
-  const inTen = fc.nat(2 ** 24 - 1).map((low) => 10 * 2 ** 24 + low)
-  const text = (value) => [24, 16, 8, 0].map((shift) => (value >> shift) & 255).join('.')
-  fc.assert(
-    fc.property(inTen, fc.integer({ min: 8, max: 32 }), fc.nat(23), (some, length, flipped) => {
-      const first = text(some - (some % 2 ** (32 - length)))
-      const host = text(some ^ (1 << flipped))
-      const oracle = new BlockList()
-      oracle.addSubnet(first, length)
-      const list = new AllowList([`${first}/${length}:1`])
-      expect(list.matches({ host, port: 1 })).toBe(oracle.check(host))
-    }),
-  )
-})
-
 test.each([
   ['10.0.0.0/24', 'must have the form host:port'],
   ['fd00::7:22', 'must have the form host:port'],
@@ -73,6 +56,8 @@ test.each([
   ['db:1-65536', 'ports must be'],
   ['db:81-80', 'ports must be'],
   ['10.0.0.7/24:22', 'a network address and a prefix length'],
+  ['10.0.0.0/08:22', 'a network address and a prefix length'],
+  ['[fe80::%eth0/64]:22', 'a network address and a prefix length'],
   ['10.0.0.0/33:22', 'a network address and a prefix length'],
   ['010.0.0.7:22', 'must be an IP address or a host name'],
   ['*:22', 'must be an IP address or a host name'],

@@ -2,18 +2,16 @@ import { parseTargetName } from '../../protocol/target.ts'
 import { type HostPort, parsePort } from '../../std/host-port.ts'
 import { parseIp } from '../../std/ip-address.ts'
 import { parseTime, TIME_FORMAT_HINT } from '../parse-time.ts'
+import { type Cidr, contains, parseCidr, parseCidrs } from './cidr.ts'
 
 /** Describes the entry syntax, for help and error messages. */
 export const ALLOW_ENTRY_SYNTAX =
   'an IP address, CIDR range or host name, followed by ports: 10.0.0.0/24:5432, ' +
   '[fd00::/64]:8000-8099, db.corp:*, *.corp.example:443'
 
-/** A CIDR range as its IP version followed by its prefix bits: `4:00001010` is 10.0.0.0/8. */
-type BitPrefix = string
-
 interface TargetRange {
-  /** An entry has either a CIDR prefix or a host name, which may start with `*.`. */
-  readonly prefix?: BitPrefix
+  /** An entry has either a CIDR range or a host name, which may start with `*.`. */
+  readonly cidr?: Cidr
   readonly name?: string
   readonly firstPort: number
   readonly lastPort: number
@@ -30,13 +28,16 @@ const PORT_MAX = 65_535
 const ENTRY_PATTERN = /^(?:\[([^\]]*:[^\]]*)\]|([^:]+)):(?:\*|(\d+)(?:-(\d+))?)$/
 
 /** Loopback and link-local addresses, which include cloud metadata services. */
-const LOCAL_CIDRS = ['127.0.0.0/8', '169.254.0.0/16', '::1', 'fe80::/10', 'fd00:ec2::254']
+const LOCAL_CIDRS = parseCidrs([
+  '127.0.0.0/8',
+  '169.254.0.0/16',
+  '::1',
+  'fe80::/10',
+  'fd00:ec2::254',
+])
 
 /** Unspecified addresses. The kernel treats 0.0.0.0 and :: as the local machine. */
-const UNSPECIFIED_CIDRS = ['0.0.0.0/8', '::']
-
-const LOCAL_PREFIXES = LOCAL_CIDRS.map((cidr) => parsePrefix(cidr) as BitPrefix)
-const UNSPECIFIED_PREFIXES = UNSPECIFIED_CIDRS.map((cidr) => parsePrefix(cidr) as BitPrefix)
+const UNSPECIFIED_CIDRS = parseCidrs(['0.0.0.0/8', '::'])
 
 /**
  * An allowlist of the targets (see `parseTarget`) that an agent may dial or a token may request. A
@@ -86,17 +87,13 @@ export class AllowList {
 
   /** Whether `address`, which is the target's host or one of its resolved IPs, may be dialled. */
   permits(target: HostPort, address: string): boolean {
-    const bits = parsePrefix(address)
-    if (
-      bits === undefined ||
-      UNSPECIFIED_PREFIXES.some((unspecifiedPrefix) => bits.startsWith(unspecifiedPrefix))
+    const ip = parseCidr(address, { isStrict: true })
+    if (ip === undefined || isUnspecified(ip)) return false
+    if (this.entriesForPort(target.port).some(({ cidr }) => cidr && coversCidr(cidr, ip)))
+      return true
+    return (
+      findLocalCidr(ip) === undefined && parseIp(target.host) === undefined && this.matches(target)
     )
-      return false
-    const localPrefix = findLocalPrefix(bits)
-    const coversAddress = ({ prefix }: AllowEntry): boolean =>
-      prefix !== undefined && bits.startsWith(prefix) && prefix.startsWith(localPrefix ?? '')
-    if (this.entriesForPort(target.port).some(coversAddress)) return true
-    return localPrefix === undefined && parseIp(target.host) === undefined && this.matches(target)
   }
 
   private entriesForPort(port: number): readonly AllowEntry[] {
@@ -157,18 +154,27 @@ function formatOverlap(a: AllowEntry, b: AllowEntry): string | undefined {
 }
 
 function mayCoverHost(outer: AllowEntry, inner: AllowEntry): boolean {
-  if (outer.prefix === undefined || inner.name === undefined) return coversHost(outer, inner)
-  return findLocalPrefix(outer.prefix) === undefined
+  if (outer.cidr === undefined || inner.name === undefined) return coversHost(outer, inner)
+  return findLocalCidr(outer.cidr) === undefined
 }
 
-function coversHost(outer: AllowEntry, { name, prefix = '' }: AllowEntry): boolean {
+function coversHost(outer: AllowEntry, { name, cidr }: AllowEntry): boolean {
   if (name !== undefined) return outer.name === name || outer.name === toWildcard(name)
-  if (outer.prefix === undefined) return false
-  return prefix.startsWith(outer.prefix) && outer.prefix.startsWith(findLocalPrefix(prefix) ?? '')
+  return outer.cidr !== undefined && cidr !== undefined && coversCidr(outer.cidr, cidr)
 }
 
-function findLocalPrefix(bits: BitPrefix): BitPrefix | undefined {
-  return LOCAL_PREFIXES.find((prefix) => bits.startsWith(prefix))
+/** Whether an entry's range allows `inner`. Only an entry within a local range allows any of it. */
+function coversCidr(outer: Cidr, inner: Cidr): boolean {
+  const localCidr = findLocalCidr(inner)
+  return contains(outer, inner) && (localCidr === undefined || contains(localCidr, outer))
+}
+
+function findLocalCidr(cidr: Cidr): Cidr | undefined {
+  return LOCAL_CIDRS.find((localCidr) => contains(localCidr, cidr))
+}
+
+function isUnspecified(cidr: Cidr): boolean {
+  return UNSPECIFIED_CIDRS.some((unspecifiedCidr) => contains(unspecifiedCidr, cidr))
 }
 
 /** A wildcard matches exactly one label, as in certificates (RFC 9525 §6.3). */
@@ -209,14 +215,11 @@ function parseRange(text: string): TargetRange | string {
   const lastPort = last === undefined ? PORT_MAX : (parsePort(last) ?? 0)
   if (firstPort < 1 || lastPort < firstPort)
     return 'ports must be between 1 and 65535, with the lower one first'
-  const prefix = parsePrefix(host)
-  if (prefix !== undefined) {
-    const isUnspecified = UNSPECIFIED_PREFIXES.some((unspecifiedPrefix) =>
-      prefix.startsWith(unspecifiedPrefix),
-    )
-    return isUnspecified
+  const cidr = parseCidr(host, { isStrict: true })
+  if (cidr !== undefined) {
+    return isUnspecified(cidr)
       ? 'the unspecified address (0.0.0.0 or ::) cannot be a target'
-      : { prefix, firstPort, lastPort }
+      : { cidr, firstPort, lastPort }
   }
   if (host.includes('/')) return 'a CIDR range must be a network address and a prefix length'
   const wildcard = host.startsWith('*.') ? '*.' : ''
@@ -225,19 +228,4 @@ function parseRange(text: string): TargetRange | string {
     return 'loopback cannot be allowed by host name: use 127.0.0.1 instead of localhost'
   if (name === undefined) return 'the host must be an IP address or a host name'
   return { name: wildcard + name, firstPort, lastPort }
-}
-
-/**
- * Parses an IP or CIDR range. Returns undefined if it is invalid or has host bits set
- * (10.0.0.7/24).
- */
-function parsePrefix(cidr: string): BitPrefix | undefined {
-  const [, address = '', prefixLength] = /^([^/]+)(?:\/(0|[1-9]\d{0,2}))?$/.exec(cidr) ?? []
-  const bytes = parseIp(address)
-  if (bytes === undefined) return undefined
-  const bits = Array.from(bytes, (byte) => byte.toString(2).padStart(8, '0')).join('')
-  const length = Number(prefixLength ?? bits.length)
-  if (length > bits.length || bits.includes('1', length)) return undefined
-  // Treat IPv4-mapped IPv6 addresses as IPv4 (RFC 4291 §2.5.5.2).
-  return `${bytes.length === 4 ? 4 : 6}:${bits.slice(0, length)}`.replace(/^6:0{80}1{16}/, '4:')
 }

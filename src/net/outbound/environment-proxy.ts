@@ -1,5 +1,6 @@
 import { isIP } from 'node:net'
-import { bypassesProxy, isInCidr } from './no-proxy.ts'
+import { CidrSet } from '../limits/cidr-set.ts'
+import { bypassesProxy } from './no-proxy.ts'
 
 /** The HTTP proxy to use. `variable` names the environment variable that set it, if any. */
 export interface ProxyChoice {
@@ -56,5 +57,5 @@ function parseProxy(value: string): URL | undefined {
 function isLoopbackHost({ hostname }: URL): boolean {
   const host = hostname.replace(/^\[|\]$/g, '')
   if (isIP(host) === 0) return host === 'localhost' || host.endsWith('.localhost')
-  return isInCidr(host, '127.0.0.0/8') || isInCidr(host, '::1/128')
+  return new CidrSet(['127.0.0.0/8', '::1']).includes(host)
 }

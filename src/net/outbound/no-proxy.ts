@@ -1,4 +1,5 @@
-import { BlockList, isIP } from 'node:net'
+import { isIP } from 'node:net'
+import { CidrSet } from '../limits/cidr-set.ts'
 
 /**
  * Whether `url` matches a NO_PROXY list: either `*`, or comma-separated host names, IPs and CIDR
@@ -25,10 +26,10 @@ const DEFAULT_PORTS: Readonly<Record<string, string>> = {
 
 function matchesEntry(entry: string, host: string, port: string | undefined): boolean {
   if (entry === '*') return true
-  if (entry.includes('/')) return isInCidr(host, entry)
+  if (entry.includes('/')) return new CidrSet([entry]).includes(host)
   const [name, entryPort] = splitPort(entry)
   if (entryPort !== undefined && entryPort !== port) return false
-  if (isIP(host) !== 0) return name === host
+  if (isIP(host) !== 0) return new CidrSet([name]).includes(host)
   const domain = name.replace(/^\*(?=\.)/, '')
   if (domain.startsWith('.')) return host.endsWith(domain)
   return host === domain || host.endsWith(`.${domain}`)
@@ -41,16 +42,4 @@ function splitPort(entry: string): [name: string, port: string | undefined] {
   if (isIP(entry) === 6) return [entry, undefined]
   const match = /^(.*):(\d+)$/.exec(entry)
   return match === null ? [entry, undefined] : [match[1] as string, match[2]]
-}
-
-/** Whether an IP address is in a CIDR range such as `10.0.0.0/8`. */
-export function isInCidr(host: string, cidr: string): boolean {
-  const [address = '', prefixLength = ''] = cidr.split('/')
-  const family = isIP(address)
-  if (family === 0 || family !== isIP(host) || !/^\d{1,3}$/.test(prefixLength)) return false
-  if (Number(prefixLength) > (family === 4 ? 32 : 128)) return false
-  const name = family === 4 ? 'ipv4' : 'ipv6'
-  const blockList = new BlockList()
-  blockList.addSubnet(address, Number(prefixLength), name)
-  return blockList.check(host, name)
 }

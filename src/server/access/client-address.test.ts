@@ -11,8 +11,11 @@ const TRUSTED = ['10.0.0.0/8', 'fd00::/8']
 const socketFrom = (remoteAddress) => Object.create({ remoteAddress })
 
 /** Returns the resolved client IP, with `?` appended if it is unverified. */
-function found(lines, { hops = 1, socket = socketFrom('10.0.0.2'), log = new LogWatch() } = {}) {
-  const proxies = new TrustedProxies('proxy', { trustedProxies: TRUSTED, trustedHops: hops }, log)
+function found(
+  lines,
+  { hops = 1, trusted = TRUSTED, socket = socketFrom('10.0.0.2'), log = new LogWatch() } = {},
+) {
+  const proxies = new TrustedProxies('proxy', { trustedProxies: trusted, trustedHops: hops }, log)
   const headers = lines.flatMap((line) => ['X-Forwarded-For', line, 'Accept', '*/*'])
   const { clientIp, isAddressUnverified } = proxies.resolveClient(socket, headers)
   return isAddressUnverified ? `${clientIp}?` : clientIp
@@ -48,6 +51,19 @@ test.each([
   ['an empty last line', 1, ['192.0.2.1', ''], '10.0.0.2?'],
 ])('TrustedProxies: resolves the client IP for %s', (_, hops, lines, expected) => {
   expect(found(lines, { hops })).toBe(expected)
+})
+
+test.each([
+  ['::/0', ['203.0.113.9'], '203.0.113.9'],
+  ['::/0', ['203.0.113.9, 10.0.0.1'], '203.0.113.9'],
+  ['::1/64', [], '10.0.0.2'],
+  ['::1/64', ['203.0.113.9'], '10.0.0.2?'],
+  ['::/1 8000::/1', ['203.0.113.9'], '10.0.0.2?'],
+  ['::1/64 10.0.0.2', ['203.0.113.9'], '203.0.113.9'],
+  ['::1/64 10.0.0.2', ['203.0.113.9, 10.0.0.1'], '10.0.0.1?'],
+  ['::1', ['203.0.113.9'], '10.0.0.2'],
+])('TrustedProxies: trusting %s, an IPv4 peer that forwards %j is %s', (list, lines, expected) => {
+  expect(found(lines, { hops: 2, trusted: list.split(' ') })).toBe(expected)
 })
 
 test.each([

@@ -1,6 +1,7 @@
-import type { Socket } from 'node:net'
+import { isIPv4, type Socket } from 'node:net'
 import { type RawHeaders, headerValue, isHeader } from '../../http/headers.ts'
 import type { Logger } from '../../log/logger.ts'
+import { expandTrustedProxies, findAmbiguousRange } from '../../net/limits/ambiguous-ranges.ts'
 import { CidrSet } from '../../net/limits/cidr-set.ts'
 import { hasProxiedPeer, peerAddress } from '../../net/socket/peer-address.ts'
 import { parseIp, formatIp } from '../../std/ip-address.ts'
@@ -13,6 +14,8 @@ export interface ClientAddress {
   readonly address: string
   /** Whether `address` is a trusted proxy. */
   readonly isProxy: boolean
+  /** Whether `address` is a trusted proxy, or the operator may have meant it to be one. */
+  readonly mayBeProxy: boolean
   /**
    * The client IP as reported by trusted proxies, used for rules, rate limits, bans and logs. It is
    * in canonical form without a port, or empty if the socket is already closed.
@@ -63,8 +66,9 @@ const ENTRY_CHARACTERS_MAX = 72
  * after `trusted_hops` entries, because a trusted CIDR range may contain clients as well as
  * proxies. A PROXY protocol header counts as the first hop.
  *
- * The result is unverified if the walk stops at a trusted address with entries remaining, or at a
- * malformed entry. Logs and limits then use the last valid address as the client IP.
+ * The result is unverified if the walk stops at a malformed entry, or with entries remaining at an
+ * address that is or may be a proxy. Logs and limits then use the last valid address as the client
+ * IP.
  */
 export class TrustedProxies {
   private readonly port: 'proxy' | 'upstream'
@@ -72,6 +76,7 @@ export class TrustedProxies {
   private readonly trustedCidrs = new CidrSet([])
   private readonly repeatFilter = new RepeatFilter(WARNING_INTERVAL_MS)
   private trustedHops = 1
+  private hasAmbiguousRange = false
 
   constructor(port: 'proxy' | 'upstream', settings: ProxyTrust, logger: Pick<Logger, 'warn'>) {
     this.port = port
@@ -80,7 +85,9 @@ export class TrustedProxies {
   }
 
   configure({ trustedProxies, trustedHops }: ProxyTrust): void {
-    this.trustedCidrs.replace(trustedProxies)
+    const ranges = expandTrustedProxies(trustedProxies)
+    this.trustedCidrs.replace(ranges)
+    this.hasAmbiguousRange = findAmbiguousRange(ranges) !== undefined
     this.trustedHops = trustedHops
     this.repeatFilter.clear()
   }
@@ -92,9 +99,10 @@ export class TrustedProxies {
   resolveClient(socket: Socket, headers: Readonly<RawHeaders>): ClientAddress {
     const address = peerAddress(socket)
     const isProxy = this.includes(address)
+    const mayBeProxy = isProxy || this.mayBeUnlistedProxy(address)
     let remainingHops = isProxy ? joinForwardedFor(headers) : undefined
     let clientIp = address
-    let isAddressUnverified = false
+    let isAddressUnverified = mayBeProxy && !isProxy && joinForwardedFor(headers) !== undefined
     for (let hop = isProxy && hasProxiedPeer(socket) ? 2 : 1; remainingHops !== undefined; hop++) {
       const commaIndex = remainingHops.lastIndexOf(',')
       const entry = remainingHops.slice(commaIndex + 1).trim()
@@ -105,12 +113,22 @@ export class TrustedProxies {
         break
       }
       clientIp = entryAddress
+      isAddressUnverified = commaIndex >= 0 && this.mayBeUnlistedProxy(entryAddress)
       remainingHops =
         commaIndex >= 0 && this.includes(entryAddress)
           ? remainingHops.slice(0, commaIndex)
           : undefined
     }
-    return { address, isProxy, clientIp, isAddressUnverified }
+    return { address, isProxy, mayBeProxy, clientIp, isAddressUnverified }
+  }
+
+  /**
+   * Whether the operator may rely on a range such as ::/1 to trust this IPv4 address. What it
+   * forwards is not trusted, but its own address, probably a private one, must not pass for the
+   * client's either.
+   */
+  private mayBeUnlistedProxy(address: string): boolean {
+    return this.hasAmbiguousRange && isIPv4(address) && !this.includes(address)
   }
 
   private warnUnverified(

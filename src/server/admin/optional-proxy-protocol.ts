@@ -1,4 +1,5 @@
 import type { ClientResolver } from '../../net/limits/connection-limits.ts'
+import { expandTrustedProxies } from '../../net/limits/ambiguous-ranges.ts'
 import { CidrSet } from '../../net/limits/cidr-set.ts'
 import { peerAddress, setPeer } from '../../net/socket/peer-address.ts'
 import { readProxiedClient } from '../../net/socket/proxied-client.ts'
@@ -23,7 +24,7 @@ export function optionalProxyProtocol(
   let cachedCidrs: readonly string[] = []
   return (socket, next) => {
     const { proxyProtocol, trustedProxies } = getSettings()
-    if (cachedCidrs !== trustedProxies) trustedCidrs.replace(trustedProxies)
+    if (cachedCidrs !== trustedProxies) trustedCidrs.replace(expandTrustedProxies(trustedProxies))
     cachedCidrs = trustedProxies
     const peer = { host: peerAddress(socket), port: socket.remotePort ?? 0 }
     if (!proxyProtocol || !trustedCidrs.includes(peer.host)) return next(false)

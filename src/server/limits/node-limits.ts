@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net'
 import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
+import { expandTrustedProxies } from '../../net/limits/ambiguous-ranges.ts'
 import type { BannedAddress } from '../../net/limits/bans.ts'
 import { BufferBudget } from '../../mux/buffer-budget.ts'
 import type { GossipPortLimits } from '../membership/gossip-port.ts'
@@ -165,7 +166,8 @@ export class NodeLimits {
 function getPortLimits(config: LimitSettings, port: PortName): PortLimits {
   const { limits } = config[port]
   // Trusted load balancers are exempt from per-address limits.
-  return { ...limits, exempt: [...limits.exempt, ...getTrustedProxies(config, port)] }
+  const trustedProxies = expandTrustedProxies(getTrustedProxies(config, port))
+  return { ...limits, exempt: [...limits.exempt, ...trustedProxies] }
 }
 
 /**

@@ -1,5 +1,6 @@
 import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
+import { expandTrustedProxies } from '../../net/limits/ambiguous-ranges.ts'
 import { resolveCollector, resolveSampleRate } from '../../tracing/environment.ts'
 import { Sampler, type SamplerOptions } from '../../tracing/sampler.ts'
 import { SpanExporter } from '../../tracing/span-exporter.ts'
@@ -62,6 +63,6 @@ export class NodeTracing {
 }
 
 function toSamplerOptions({ tracing, proxy }: ServerConfig): SamplerOptions {
-  const trustedCidrs = [...proxy.trustedProxies, ...tracing.trust]
+  const trustedCidrs = [...expandTrustedProxies(proxy.trustedProxies), ...tracing.trust]
   return { sampleRate: resolveSampleRate(tracing), trustedCidrs }
 }

@@ -4,7 +4,7 @@ import { hasTls } from '../../net/tls/settings.ts'
 import { formatHostPort, type HostPort, isLoopback } from '../../std/host-port.ts'
 import { findExposure } from '../access/exposure.ts'
 import { buildFallbackRule } from '../access/rules/rule-strictness.ts'
-import { findPermissiveRules } from '../access/rules/rule-warnings.ts'
+import { findAmbiguousNetworks, findPermissiveRules } from '../access/rules/rule-warnings.ts'
 import type { AccessRule } from '../access/rules/settings.ts'
 import { hasPath } from '../access/rules/rule-selection.ts'
 import type { ProxyConfig } from '../proxy/settings.ts'
@@ -175,8 +175,8 @@ export function allowsUnauthenticated(
 }
 
 /**
- * Returns warnings about access rules that allow more than they appear to. `tenants` must list all
- * of the node's tenants.
+ * Returns warnings about access rules that allow more or less than they appear to. `tenants` must
+ * list all of the node's tenants.
  */
 export function ruleWarnings(
   settings: PortSettings & { readonly proxy: { readonly trustedProxies: readonly string[] } },
@@ -191,6 +191,7 @@ export function ruleWarnings(
       hasKeys: hasAuth,
       tenantIds,
     }),
+    ...findAmbiguousNetworks(getAccessRules(settings)),
   ]
 }
 

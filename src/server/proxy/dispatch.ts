@@ -192,7 +192,7 @@ export class ProxyDispatcher {
     })
     const peer = routes.resolveClient(socket, request.headers)
     // On a TCP port, only a PROXY protocol header can identify the client behind a proxy.
-    const client = { ...peer, isAddressUnverified: peer.isProxy && !hasProxiedPeer(socket) }
+    const client = { ...peer, isAddressUnverified: peer.mayBeProxy && !hasProxiedPeer(socket) }
     this.proxyRawSocket(
       client,
       accessControl.decideTcpPort(request, client, port, lookUpPort),

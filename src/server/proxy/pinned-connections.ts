@@ -4,7 +4,7 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 import { hasConnectionBoundAuth } from '../../http/connection-bound.ts'
 import { isHeader, type RawHeaders } from '../../http/headers.ts'
 import { PinnedConnection, PinnedRequest } from '../upstreams/connection-pin.ts'
-import type { ClientInfo } from '../edge/forwarded-head.ts'
+import type { ClientAddress } from '../access/client-address.ts'
 import type { UpstreamSource } from '../routing/attempts.ts'
 
 /** Which client connections may use connection-based authentication (`proxy.connection_auth`). */
@@ -24,7 +24,7 @@ interface PinCandidate {
    */
   readonly mayPin: boolean
   readonly headers: Readonly<RawHeaders>
-  readonly client: ClientInfo
+  readonly client: ClientAddress
   readonly routeKey: RouteKey
 }
 
@@ -81,8 +81,8 @@ export class PinnedConnections {
   }
 
   /** Whether the connection may carry requests from several users, as a proxy's does. */
-  private isShared(headers: Readonly<RawHeaders>, client: ClientInfo): boolean {
-    return this.policy === 'direct' && (client.isProxy || isForwarded(headers))
+  private isShared(headers: Readonly<RawHeaders>, client: ClientAddress): boolean {
+    return this.policy === 'direct' && (client.mayBeProxy || isForwarded(headers))
   }
 
   private pinConnection(socket: Socket): PinnedConnection {

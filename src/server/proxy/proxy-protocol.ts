@@ -3,6 +3,7 @@ import { readProxyHeader } from '../../first-bytes/proxy-header.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
+import { expandTrustedProxies } from '../../net/limits/ambiguous-ranges.ts'
 import { CidrSet } from '../../net/limits/cidr-set.ts'
 import type { ClientResolver } from '../../net/limits/connection-limits.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
@@ -45,11 +46,11 @@ export class ProxyProtocol {
   private readonly options: ProxyProtocolOptions
   private readonly missingHeaderCounter: Counter
   private readonly repeatFilter = new RepeatFilter(WARNING_INTERVAL_MS)
-  private trustedCidrs: CidrSet
+  private readonly trustedCidrs = new CidrSet([])
 
   constructor(options: ProxyProtocolOptions) {
     this.options = options
-    this.trustedCidrs = new CidrSet(options.trustedProxies)
+    this.configure(options.trustedProxies)
     this.missingHeaderCounter = options.metrics.counter(
       'piko_proxy_protocol_errors_total',
       'Connections from trusted proxies that were closed because they did not start with a ' +
@@ -58,7 +59,7 @@ export class ProxyProtocol {
   }
 
   configure(trustedProxies: readonly string[]): void {
-    this.trustedCidrs = new CidrSet(trustedProxies)
+    this.trustedCidrs.replace(expandTrustedProxies(trustedProxies))
   }
 
   trusts(address: string): boolean {

@@ -51,7 +51,7 @@ export class RequestRoutes {
 
   resolveClient(socket: Socket, headers: Readonly<RawHeaders>): Client {
     const { scheme, proxies } = this.options
-    const { address, isProxy, clientIp, isAddressUnverified } = proxies.resolveClient(
+    const { address, isProxy, mayBeProxy, clientIp, isAddressUnverified } = proxies.resolveClient(
       socket,
       headers,
     )
@@ -62,6 +62,7 @@ export class RequestRoutes {
       address,
       scheme,
       isProxy,
+      mayBeProxy,
       forwardedPolicy,
       clientIp,
       isAddressUnverified,

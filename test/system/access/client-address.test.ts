@@ -97,6 +97,20 @@ test('behind a trusted proxy, the rejected-request log and the PROXY protocol he
   expect(header).toMatchObject({ client: { host: ANN, port: 0 } })
 })
 
+test('::/0 trusts an IPv4 proxy, but in a rule it admits only IPv6 clients', async () => {
+  const access = [{ endpoint: '*', allow: ['public'], networks: ['127.0.0.0/8', '::/0'] }]
+  const node = await startServer(
+    [],
+    JSON.stringify({ proxy: { trusted_proxies: ['::/0'], access } }),
+  )
+  const ask = async (client) =>
+    (await send(node.addresses.proxy, { headers: named(client) })).status
+  // No agent is connected, so an admitted request gets 502.
+  expect([await ask(ANN), await ask(`::ffff:${ANN}`), await ask('2001:db8::1')]).toEqual([
+    403, 403, 502,
+  ])
+})
+
 /** Sends bad tokens until the client is banned. Each round is more than a second allows. */
 async function flood(ask) {
   let statuses = []

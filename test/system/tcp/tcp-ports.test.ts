@@ -194,6 +194,18 @@ test('without the PROXY protocol, a connection from a trusted proxy matches no I
   expect(service.accepted).toBe(1)
 })
 
+test('an IPv6 range admits no IPv4 client to a TCP port, and opening the port warns', async () => {
+  const piko = await start()
+  await serve(piko)
+  const body = { networks: ['::/0'] }
+  const { port, warnings } = await piko.api.get('openPort', { params: { id: ENDPOINT }, body })
+  expect(warnings).toEqual([expect.stringContaining('matches no IPv4 address')])
+  expect(await isRefused(piko.dial(port))).toBe(true)
+  // A load balancer that such a range was meant to trust does not pass for a local client.
+  await piko.reload({ trusted_proxies: ['::/1'] })
+  expect(await isRefused(piko.dial(await piko.open()))).toBe(true)
+})
+
 const rule = (settings) => ({ ...CLOSED, access: [{ endpoint: ENDPOINT, ...settings }] })
 
 test.each([

@@ -14,6 +14,7 @@ test.each([
   [{ rate: '100/m' }, { rate: '2/s' }],
   [{ networks: ['10.0.0.0/8'] }, {}],
   [{ networks: ['10.0.0.0/16', '10.2.3.4'] }, { networks: ['10.0.0.0/8'] }],
+  [{ networks: ['::/0'] }, {}],
   [{ networks: ['fd00::/64'] }, { networks: ['fd00::/8'] }],
   [{ claims: ['a: b'] }, {}],
   [{ claims: ['a: b'] }, { claims: ['a: b', 'a: c'] }],

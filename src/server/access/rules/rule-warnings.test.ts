@@ -21,6 +21,8 @@ test.each([
   ['::ffff:10.0.0.1', '10.0.0.0/8', 1],
   ['10.1.0.0/24', '10.1.1.0/24', 0],
   ['fd00::/8', '10.0.0.0/8', 0],
+  ['::/0', '10.0.0.0/8', 0],
+  ['10.0.0.0/8', '::/0', 1],
 ])(
   'findPermissiveRules: the CIDR range %s with trusted proxies %s produces %i warnings',
   (network, proxies, count) => {

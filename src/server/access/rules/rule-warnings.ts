@@ -1,4 +1,8 @@
 import type { Diagnostic } from '../../../config/schema/section.ts'
+import {
+  ambiguousRangeWarnings,
+  expandTrustedProxies,
+} from '../../../net/limits/ambiguous-ranges.ts'
 import { overlaps } from '../../../net/limits/cidr-set.ts'
 import { coversPattern } from '../../balancing/endpoint-pattern.ts'
 import { CoverageIndex } from './coverage-index.ts'
@@ -64,8 +68,9 @@ function* findTrustedProxyOverlaps(
   rules: readonly AccessRule[],
   { trustedProxies }: RuleContext,
 ): Generator<string> {
+  const trustedRanges = expandTrustedProxies(trustedProxies)
   const names = rules.flatMap((rule, i) =>
-    overlaps(rule.networks, trustedProxies) ? [formatRuleName(rule, i)] : [],
+    overlaps(rule.networks, trustedRanges) ? [formatRuleName(rule, i)] : [],
   )
   if (names.length === 0) return
   yield (
@@ -104,6 +109,13 @@ function* findUncoveredTenants(
     )
     return
   }
+}
+
+/** Warns about `networks` with an IPv6 range that may be meant to admit IPv4 clients too. */
+export function findAmbiguousNetworks(rules: readonly AccessRule[]): string[] {
+  return rules.flatMap((rule, i) =>
+    ambiguousRangeWarnings(`the "networks" of ${formatRuleName(rule, i)}`, rule.networks),
+  )
 }
 
 /** Warns about public rules that take shares from the built-in rule of `sharing.http_only`. */

@@ -13,10 +13,15 @@ test.each([
   [{ path: '/admin,/x' }, ['path-is-pattern']],
   [{ path: '/u/:id' }, ['path-is-pattern']],
   [{ path: '/v1/jobs:run' }, []],
+  [{ networks: ['::/0'] }, ['range-excludes-ipv4']],
+  [{ networks: ['::/0', '0.0.0.0/0'] }, []],
   [{ endpoint: 'a*', allow: ['public'] }, ['public-shared-origin']],
   [{ endpoint: 'web', allow: ['public'] }, []],
   [{ endpoint: 'alone', allow: ['public'] }, []],
 ])('%j gets the hints %j', (rule, codes) => {
-  const hints = findRuleHints({ endpoint: 'api', path: '', allow: [], ...rule }, hosts)
+  const hints = findRuleHints(
+    { endpoint: 'api', path: '', allow: [], networks: [], ...rule },
+    hosts,
+  )
   expect(Array.from(hints, ({ code }) => code)).toEqual(codes)
 })

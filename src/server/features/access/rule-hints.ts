@@ -1,3 +1,4 @@
+import { describeAmbiguousRange } from '../../../net/limits/ambiguous-ranges.ts'
 import { coversPattern } from '../../balancing/endpoint-pattern.ts'
 import type { AccessRule } from '../../access/rules/settings.ts'
 import type { HostRule } from '../../hosts/host-settings.ts'
@@ -13,7 +14,7 @@ export interface RuleHint {
  * reported with the write only, and not as problems of the node.
  */
 export function* findRuleHints(
-  { endpoint, path, allow }: AccessRule,
+  { endpoint, path, allow, networks }: AccessRule,
   hosts: readonly HostRule[],
 ): Generator<RuleHint> {
   if (/\.[a-z]{2,}(?::\d+)?$/i.test(endpoint)) {
@@ -30,6 +31,8 @@ export function* findRuleHints(
       remedy: 'write one rule for each path prefix',
     }
   }
+  const ambiguousRange = describeAmbiguousRange('"networks"', networks)
+  if (ambiguousRange !== undefined) yield { code: 'range-excludes-ipv4', ...ambiguousRange }
   if (!allow.includes('public')) return
   const mount = hosts.find(
     (route) =>

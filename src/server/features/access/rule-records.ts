@@ -1,5 +1,6 @@
 import { ConfigError } from '../../../config/diagnostics/diagnostic.ts'
 import { loadValue } from '../../../config/read/load-config.ts'
+import { ambiguousRangeWarnings } from '../../../net/limits/ambiguous-ranges.ts'
 import { oncePerMicrotask } from '../../../net/loop/once-per-microtask.ts'
 import { validatePathPrefix } from '../../../http/request-path.ts'
 import { getRequestSets, intersectPatterns } from '../../access/rules/rule-coverage.ts'
@@ -105,6 +106,8 @@ export class RuleRecords {
       const rule = this.toRule(name, value)
       this.rules.set(name, rule)
       this.names.set(rule, name)
+      for (const warning of ambiguousRangeWarnings('"networks"', rule.networks))
+        this.node.logger.child('records').warn(warning, { rule: name })
     }
     this.applyRules()
   }

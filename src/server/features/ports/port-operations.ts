@@ -1,3 +1,4 @@
+import { ambiguousRangeWarnings } from '../../../net/limits/ambiguous-ranges.ts'
 import { isIpOrCidr } from '../../../net/limits/cidr-set.ts'
 import { DAY_MS, parseDuration } from '../../../std/duration.ts'
 import { isHostLabel } from '../../../std/host-label.ts'
@@ -178,7 +179,12 @@ const openPort = operation({
     await proxy.tcpPorts.waitUntilBound()
     const failure = proxy.tcpPorts.list().find((portEntry) => portEntry.number === number)?.failure
     const mismatch = findCaseMismatch(context.node, port)
-    const warnings = [...(writeResult.warnings ?? []), failure ?? [], mismatch ?? []].flat()
+    const warnings = [
+      ...(writeResult.warnings ?? []),
+      failure ?? [],
+      mismatch ?? [],
+      ambiguousRangeWarnings('"networks"', networks),
+    ].flat()
     return { ...address, ...writeResult, ...(warnings.length > 0 && { warnings }) }
   },
 })
