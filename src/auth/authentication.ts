@@ -375,7 +375,8 @@ export class Authentication {
   private updateTrust(owner: string, issuer: string, keys: TrustedKeys): KeyTrust {
     const trusts = this.trusts.get(owner) ?? new Map<string, KeyTrust>()
     trusts.get(issuer)?.update(keys)
-    const trust = trusts.get(issuer) ?? new KeyTrust(keys, () => this.onKeysWithdrawn())
+    const isPortKey = owner === 'proxy' || owner === 'upstream' || owner === 'admin'
+    const trust = trusts.get(issuer) ?? new KeyTrust(keys, () => this.onKeysWithdrawn(), isPortKey)
     this.trusts.set(owner, trusts.set(issuer, trust))
     return trust
   }

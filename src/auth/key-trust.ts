@@ -5,6 +5,8 @@ import type { KeySource } from './key-source.ts'
 export interface KeyLease {
   /** True once the operator has removed the key. It stays true even if the key is added again. */
   readonly isWithdrawn: boolean
+  /** Whether a port trusts the key, as opposed to one tenant. */
+  readonly isPortKey: boolean
 }
 
 /**
@@ -31,6 +33,7 @@ export interface TrustedKeys {
  * token, but keeps its lease. An instance outlives the verifiers of a tenant that is updated.
  */
 export class KeyTrust {
+  readonly isPortKey: boolean
   private readonly onWithdrawn: () => void
   private readonly leases = new BoundedMap<string, Lease>(LEASES_MAX)
   private current: TrustedKeys
@@ -38,8 +41,9 @@ export class KeyTrust {
   /** Counts the operator's changes. A lease is valid while it has the current generation. */
   generation = 0
 
-  constructor(keys: TrustedKeys, onWithdrawn: () => void) {
+  constructor(keys: TrustedKeys, onWithdrawn: () => void, isPortKey: boolean) {
     this.current = keys
+    this.isPortKey = isPortKey
     this.onWithdrawn = onWithdrawn
   }
 
@@ -92,6 +96,10 @@ class Lease implements KeyLease {
   constructor(trust: KeyTrust) {
     this.#trust = trust
     this.generation = trust.generation
+  }
+
+  get isPortKey(): boolean {
+    return this.#trust.isPortKey
   }
 
   get isWithdrawn(): boolean {

@@ -48,6 +48,8 @@ export class RevokedTokens {
    * differ only in case.
    */
   private readonly revocationPeriods = new Map<string, Map<string, RevocationPeriod>>()
+  /** When each deleted tenant was last deleted (Unix time in ms). */
+  private readonly tenantCutoffs = new Map<string, number>()
   /** Caches `formatKeyFingerprint`, which is too slow to run for every request. */
   private readonly formattedFingerprints = new BoundedMap<string, string>(
     FORMATTED_FINGERPRINTS_MAX,
@@ -69,6 +71,16 @@ export class RevokedTokens {
       this.revocationPeriods.delete(normalizeKey(key))
   }
 
+  /**
+   * Revokes the tokens that the ports' keys signed for a tenant until it was deleted. A later
+   * tenant with the same ID has only the keys that it is given, so tenants' keys need no cutoff.
+   * Returns the key of this revocation.
+   */
+  setTenantCutoff(tenantId: string, deletedAtMs: number): string {
+    this.tenantCutoffs.set(tenantId, deletedAtMs)
+    return tenantCutoffKey(tenantId)
+  }
+
   /** Whether the token is revoked, or the operator has removed the key that verified it. */
   has(grant: Revocable, tenantId: string, nowMs = Date.now()): boolean {
     if (grant.keyLease?.isWithdrawn === true) return true
@@ -77,6 +89,8 @@ export class RevokedTokens {
 
   /** Returns the key of a revocation that applies to the token, or undefined if there is none. */
   findRevocationKey(grant: Revocable, tenantId: string, nowMs = Date.now()): string | undefined {
+    if (tenantId !== '' && this.isForDeletedTenant(grant, tenantId))
+      return tenantCutoffKey(tenantId)
     if (this.revocationPeriods.size === 0) return undefined
     const { tokenId, subject, name, email, aliases = [], issuedAtMs = 0 } = grant
     const fingerprint = this.formatFingerprint(grant)
@@ -92,6 +106,11 @@ export class RevokedTokens {
       return key
     }
     return findForTenant('') ?? (tenantId === '' ? undefined : findForTenant(tenantId))
+  }
+
+  private isForDeletedTenant({ keyLease, issuedAtMs = 0 }: Revocable, tenantId: string): boolean {
+    const cutoffMs = this.tenantCutoffs.get(tenantId)
+    return cutoffMs !== undefined && issuedAtMs <= cutoffMs && keyLease?.isPortKey === true
   }
 
   /**
@@ -138,6 +157,10 @@ export class RevokedTokens {
     }
     return undefined
   }
+}
+
+function tenantCutoffKey(tenantId: string): string {
+  return `${tenantId}/deleted`
 }
 
 /** Lowercases the subject in a revocation key if it is an email address. */

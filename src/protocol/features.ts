@@ -179,6 +179,8 @@ export const NODE_FEATURES = {
   'update-status':
     'The node reads `x-piko-update-status` in a tunnel handshake, and accepts status streams ' +
     'from listeners that sent it. The oldest node with this feature reports new update failures.',
+  'tenant-cutoffs':
+    "The node enforces `tenant-deletion` records, which end a deleted tenant's tokens and rules.",
 } as const satisfies Readonly<Record<string, string>>
 
 export type AgentFeature = keyof typeof AGENT_FEATURES

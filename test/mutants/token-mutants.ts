@@ -11,6 +11,14 @@ export const TOKEN_MUTANTS: readonly Mutant[] = [
     tests: ['src/auth/jwt-verifier.test.ts'],
   },
   {
+    name: 'deleted-tenant-keeps-its-tokens',
+    file: 'src/auth/revoked-tokens.ts',
+    search: 'issuedAtMs <= cutoffMs &&',
+    replace: 'issuedAtMs > 0 && issuedAtMs <= cutoffMs &&',
+    why: "A deleted tenant's token without iat opens the next tenant with that ID.",
+    tests: ['test/infrastructure/tenant-id-reuse.test.ts'],
+  },
+  {
     name: 'cached-token-never-expires',
     file: 'src/auth/jwt-verifier.ts',
     search: 'cachedGrant.expiresAtMs > this.now()',

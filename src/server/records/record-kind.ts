@@ -21,6 +21,8 @@ export interface RecordKind<Value extends object> {
   readonly revokesAccess?: boolean
   /** Returns the tenant that owns a record. Deleting the tenant deletes the record too. */
   getTenantId?(key: string, value: Value): string
+  /** Whether a record applies to this tenant ID, and stays when the tenant is deleted. */
+  outlivesTenant?(key: string, tenantId: string): boolean
 }
 
 export function defineRecordKind<Value extends object>(kind: RecordKind<Value>): RecordKind<Value> {

@@ -289,6 +289,15 @@ export class RecordStore {
     return result
   }
 
+  /** Lists the records that remain from a deleted tenant (see `RecordKind.outlivesTenant`). */
+  listRemainingRecords(tenantId: string): Pick<SharedRecord, 'kind' | 'key'>[] {
+    return [...this.replica.kinds.values()].flatMap(({ kind }) =>
+      (kind.outlivesTenant === undefined ? [] : this.list(kind))
+        .filter(({ key }) => kind.outlivesTenant?.(key, tenantId))
+        .map(({ key }) => ({ kind: kind.name, key })),
+    )
+  }
+
   /**
    * Reads a record from the backend and writes the result of `replace`, unless the record changed
    * in between. `replace` also receives the backend's time, and returns undefined to leave the

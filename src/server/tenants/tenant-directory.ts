@@ -1,11 +1,13 @@
 import type { TenantConfig } from '../../auth/settings.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
+import { DeletedTenants } from './deleted-tenants.ts'
 import { toRouteKey } from './route-key.ts'
 
 /**
  * The tenants from the config file and those created at run time. The config file takes precedence.
  */
 export class TenantDirectory {
+  readonly deleted = new DeletedTenants()
   /** Whether each tenant has its own endpoint namespace, rather than all sharing one. */
   private readonly hasNamespaces: boolean
   private readonly fileTenants: ReadonlyMap<string, TenantConfig>

@@ -307,7 +307,7 @@ test("a bound token cannot use up the cluster's limits", async () => {
 test("a bound token's streams are limited, and close when its tenant is deleted", async () => {
   const { node, addTenant, admin } = await startScene()
   await addTenant('acme')
-  const headers = bearer(await scoped(['event:read'], 'acme'))
+  let headers = bearer(await scoped(['event:read'], 'acme'))
   const url = `http://127.0.0.1:${node.addresses.admin.port}/api/v1/events`
   const open = async () => fetch(url, { headers })
   const streams = await Promise.all(Array.from({ length: 8 }, open))
@@ -316,6 +316,7 @@ test("a bound token's streams are limited, and close when its tenant is deleted"
   await admin.get('deleteTenant', { params: { id: 'acme' } })
   await addTenant('acme')
   await Promise.allSettled(streams.map(async (response) => response.text()))
+  headers = bearer(await scoped(['event:read'], 'acme', { iat: Math.floor(Date.now() / 1_000) }))
   await expect.poll(async () => (await open()).status).toBe(200)
 })
 

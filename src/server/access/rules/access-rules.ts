@@ -3,6 +3,7 @@ import { coversPattern } from '../../balancing/endpoint-pattern.ts'
 import type { ProblemDetails } from '../../problems/problem-list.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import type { AccessMethod } from '../access-method.ts'
+import { fingerprintRule, toInheritedRule } from './inherited-rules.ts'
 import { type AccessRule, getRuleScopes } from './settings.ts'
 import { hasPath } from './rule-selection.ts'
 
@@ -31,6 +32,8 @@ export class AccessRules {
   /** The rule that `sharing.enabled` adds. It comes last, so any other rule overrides it. */
   sharingRule: AccessRule | undefined = undefined
   private fileRules: readonly AccessRule[]
+  /** The fingerprints of the config file's rules that were written for deleted tenants, by ID. */
+  private readonly inheritedFileRules = new Map<string, readonly string[]>()
   private rules: readonly AccessRule[] = []
   /** The rules without a wildcard, by lowercase endpoint id. */
   private readonly byEndpointId = new Map<string, IndexedRule[]>()
@@ -49,6 +52,18 @@ export class AccessRules {
 
   configure(fileRules: readonly AccessRule[]): void {
     this.fileRules = fileRules
+    this.rebuildIndex()
+  }
+
+  /** Returns the fingerprints of the config file's rules that name exactly this tenant. */
+  fingerprintFileRules(tenantId: string): string[] {
+    return this.fileRules.filter(({ tenant }) => tenant === tenantId).map(fingerprintRule)
+  }
+
+  /** Makes these rules of the config file admit nobody, because their tenant was deleted. */
+  markInheritedFileRules(tenantId: string, fingerprints: readonly string[]): void {
+    if (fingerprints.length === 0 && !this.inheritedFileRules.has(tenantId)) return
+    this.inheritedFileRules.set(tenantId, fingerprints)
     this.rebuildIndex()
   }
 
@@ -103,7 +118,12 @@ export class AccessRules {
   }
 
   private rebuildIndex(): void {
-    this.rules = [...this.fileRules, ...this.runtimeRules].concat(this.sharingRule ?? [])
+    const fileRules = this.fileRules.map((rule) =>
+      this.inheritedFileRules.get(rule.tenant)?.includes(fingerprintRule(rule)) === true
+        ? toInheritedRule(rule)
+        : rule,
+    )
+    this.rules = [...fileRules, ...this.runtimeRules].concat(this.sharingRule ?? [])
     this.byEndpointId.clear()
     this.patternRules = []
     for (const [position, rule] of this.rules.entries()) {

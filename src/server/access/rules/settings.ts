@@ -181,12 +181,14 @@ export type AccessRule = RuleValues & {
   /** Denies TCP and TLS connections. Set on the built-in rule by `sharing.http_only`. */
   readonly isHttpOnly?: boolean
   /**
-   * Set for a stored rule that this node considers invalid. All access to the endpoints in
-   * `deniedScopes` is denied.
+   * Set for a stored rule that this node considers invalid, and for a rule that was written for a
+   * deleted tenant. All access to the endpoints in `deniedScopes` is denied.
    */
   readonly invalid?: {
-    readonly name: string
+    /** The name under which the rule is reported as a problem. */
+    readonly name?: string
     readonly reason: string
+    readonly isInherited?: true
     readonly deniedScopes: readonly RuleScope[]
   }
 }

@@ -13,7 +13,13 @@ const VALUE_LENGTH_LIMITS = [1_024, 256, 32]
 const REDACTED = '[redacted]'
 
 /** Fields that Piko sets itself, and that would show up as noise in every change. */
-const BOOKKEEPING_FIELDS = new Set(['sinceMs', 'createdAtMs', 'incarnation', 'tenantIncarnation'])
+const BOOKKEEPING_FIELDS = new Set([
+  'sinceMs',
+  'createdAtMs',
+  'incarnation',
+  'tenantIncarnation',
+  'tenantDeletedAtMs',
+])
 
 /** Describes the fields that the writes changed, without secrets and within a size limit. */
 export function toAuditChanges(writes: readonly RecordWrite[]): AuditChanges {

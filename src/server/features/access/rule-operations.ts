@@ -131,7 +131,8 @@ const putAccessRule = operation({
     if (effect instanceof ApiError) return effect
     if (query.dry_run === true) return { name, durable: false, dry_run: true, effect }
     const { endpoint, tenant = '', ...settings } = body
-    const result = await context.node.records.put(ACCESS_RULE, name, { endpoint, tenant, settings })
+    const value = context.ruleRecords.toStoredValue({ endpoint, tenant, settings })
+    const result = await context.node.records.put(ACCESS_RULE, name, value)
     return { name, ...result, effect }
   },
 })
@@ -139,6 +140,12 @@ const putAccessRule = operation({
 const OPTIONAL_SETTING_NAMES = Object.entries(RULE_SETTINGS)
   .filter(([, { isOptional }]) => isOptional === true)
   .map(([name]) => name)
+
+/** An update would hand the settings that it does not name to the new tenant. */
+const INHERITED_RULE_ERROR = new ApiError(
+  'conflict',
+  'the rule was written for a deleted tenant; replace all of its settings with "piko rule set"',
+)
 
 const updateAccessRule = operation({
   id: 'updateAccessRule',
@@ -180,6 +187,7 @@ const updateAccessRule = operation({
     const { value, swap } = await records.beginCompareAndSet(ACCESS_RULE, name, 'best-effort')
     if (value === undefined || !canAccessTenant(caller, value.tenant ?? ''))
       return ruleNotFound(name)
+    if (context.ruleRecords.isInherited(value)) return INHERITED_RULE_ERROR
     const keptTenant = unset.includes('tenant') ? '' : (value.tenant ?? '')
     const keptSettings = Object.entries(value.settings).filter(([key]) => !unset.includes(key))
     const { endpoint = value.endpoint, tenant = keptTenant, ...newSettings } = set
@@ -188,7 +196,7 @@ const updateAccessRule = operation({
     const effect = validateWrite(context, name, flattenRuleValue(updated), caller)
     if (effect instanceof ApiError) return effect
     if (query.dry_run === true) return { name, durable: false, dry_run: true, effect }
-    const result = await swap({ value: updated })
+    const result = await swap({ value: context.ruleRecords.toStoredValue(updated) })
     if (result === undefined)
       return new ApiError('concurrent-change', 'the rule changed concurrently; try again')
     return { name, ...result, effect }

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { DeletedTenants } from '../../tenants/deleted-tenants.ts'
 import { RecordingLogger } from '../../../../test/support/piko/recording-logger.ts'
 import { AccessRules } from '../../access/rules/access-rules.ts'
 import { toRouteKey } from '../../tenants/route-key.ts'
@@ -15,7 +16,13 @@ async function stored({ endpoint = 'wiki', tenant = '', ...settings }) {
   const authentication = {
     proxyGate: { findTenantByHost: (host) => (host.endsWith('.acme.io') ? 'acme' : '') },
   }
-  const { handler } = new RuleRecords({ accessRules, logger, hosts, authentication })
+  const { handler } = new RuleRecords({
+    accessRules,
+    logger,
+    hosts,
+    authentication,
+    tenants: { deleted: new DeletedTenants() },
+  })
   const value = { endpoint, tenant, settings: { allow: ['public'], ...settings } }
   handler.changed('a', { key: 'a', value })
   await expect.poll(() => accessRules.all).toHaveLength(1)

@@ -3,6 +3,7 @@ import { loadValue } from '../../../config/read/load-config.ts'
 import { ambiguousRangeWarnings } from '../../../net/limits/ambiguous-ranges.ts'
 import { oncePerMicrotask } from '../../../net/loop/once-per-microtask.ts'
 import { validatePathPrefix } from '../../../http/request-path.ts'
+import { toInheritedRule } from '../../access/rules/inherited-rules.ts'
 import { getRequestSets, intersectPatterns } from '../../access/rules/rule-coverage.ts'
 import { URL_WITH_HOST } from '../../access/rules/rule-patterns.ts'
 import { endpointFromHost } from '../../edge/edge-request.ts'
@@ -14,7 +15,8 @@ import type { RuleWrite } from './rule-effect.ts'
 
 /**
  * An access rule created through the API, keyed by name. Holds the same settings as a
- * `proxy.access` entry.
+ * `proxy.access` entry. `tenantDeletedAtMs` is the latest deletion of the rule's tenant ID that was
+ * known when the rule was written. After a later deletion, the rule admits nobody.
  */
 export const ACCESS_RULE = defineRecordKind({
   name: 'access-rule',
@@ -32,13 +34,21 @@ export const ACCESS_RULE = defineRecordKind({
     'settings.audiences',
     'settings.scopes',
   ],
-  parse: shapeValidator({ endpoint: 'text', tenant: 'text?', settings: 'object' }),
+  parse: shapeValidator({
+    endpoint: 'text',
+    tenant: 'text?',
+    settings: 'object',
+    tenantDeletedAtMs: 'integer?',
+  }),
   budget: 10_000,
 })
 
 type RuleValue = NonNullable<ReturnType<typeof ACCESS_RULE.parse>>
 
-type RuleServices = Pick<NodeServices, 'accessRules' | 'authentication' | 'hosts' | 'logger'>
+type RuleServices = Pick<
+  NodeServices,
+  'accessRules' | 'authentication' | 'hosts' | 'tenants' | 'logger'
+>
 
 /**
  * Tracks the access rules created at run time. They are evaluated after the rules from the
@@ -50,6 +60,8 @@ export class RuleRecords {
   )
   private readonly node: RuleServices
   private readonly rules = new Map<string, AccessRule>()
+  /** The stored values of the rules that name a tenant and are not inherited. */
+  private readonly tenantRuleValues = new Map<string, RuleValue>()
   private readonly names = new WeakMap<AccessRule, string>()
   /**
    * Activates the current rules. Calls are coalesced into one microtask, so loading many records at
@@ -60,8 +72,25 @@ export class RuleRecords {
     this.node.accessRules.setRuntimeRules(sortedRules.map(([, rule]) => rule))
   })
 
+  private readonly denyInheritedRules = oncePerMicrotask(() => {
+    for (const [name, value] of this.tenantRuleValues)
+      if (this.isInherited(value)) this.onRecordChanged(name, value)
+  })
+
   constructor(node: RuleServices) {
     this.node = node
+    node.tenants.deleted.watchDeletions(this.denyInheritedRules)
+  }
+
+  /** Whether a stored rule was written before its tenant was deleted. */
+  isInherited({ tenant = '', tenantDeletedAtMs = 0 }: RuleValue): boolean {
+    return tenantDeletedAtMs < this.node.tenants.deleted.getDeletedAtMs(tenant)
+  }
+
+  /** Returns the value to store for a rule that is being written. */
+  toStoredValue(value: RuleValue): RuleValue {
+    const tenantDeletedAtMs = this.node.tenants.deleted.getDeletedAtMs(value.tenant ?? '')
+    return tenantDeletedAtMs === 0 ? value : { ...value, tenantDeletedAtMs }
   }
 
   /**
@@ -101,9 +130,12 @@ export class RuleRecords {
   }
 
   private onRecordChanged(name: string, value: RuleValue | undefined): void {
+    this.tenantRuleValues.delete(name)
     if (value === undefined) this.rules.delete(name)
     else {
-      const rule = this.toRule(name, value)
+      let rule = this.toRule(name, value)
+      if (this.isInherited(value)) rule = toInheritedRule(rule)
+      else if (value.tenant) this.tenantRuleValues.set(name, value)
       this.rules.set(name, rule)
       this.names.set(rule, name)
       for (const warning of ambiguousRangeWarnings('"networks"', rule.networks))

@@ -32,6 +32,7 @@ const BLOCK = defineRecordKind({
   parse: shapeValidator({ sinceMs: 'integer', reason: 'text?' }),
   budget: 250_000,
   revokesAccess: true,
+  outlivesTenant: (key, tenantId) => splitRouteKey(asRouteKey(key)).tenantId === tenantId,
 })
 
 const BLOCK_DURATION_MS_MAX = 366 * DAY_MS

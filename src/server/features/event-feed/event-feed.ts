@@ -24,7 +24,7 @@ const SYNC_CHECK_INTERVAL_MS = 500
  */
 export const eventFeed = definePrimaryFeature({
   operations: EVENT_OPERATIONS,
-  build: ({ config, events: bus, table, calls, logger }, primary) => {
+  build: ({ config, events: bus, table, calls, tenants, logger }, primary) => {
     const { nodeOrder, isIsolated } = primary
     const log = new EventLog(randomUUID().slice(0, 8))
     const onPeerDiscovered = async (nodeId: string): Promise<void> => {
@@ -55,7 +55,7 @@ export const eventFeed = definePrimaryFeature({
     )
     let timer: NodeJS.Timeout | undefined
     return {
-      view: new EventView(bus, log),
+      view: new EventView(bus, log, tenants.deleted),
       handlers: [...peerLists.handlers, clusterEvents.handler],
       isEventDurable: ({ type }) =>
         !type.startsWith('endpoint.') ||

@@ -2,6 +2,7 @@ import type { EventSearch, EventStreamStart } from './event-operations.ts'
 import type { EventStream } from '../../admin/api/event-stream.ts'
 import type { EventBus } from '../../events/event-bus.ts'
 import { matchesFilter } from '../../events/event-filter.ts'
+import type { DeletedTenants } from '../../tenants/deleted-tenants.ts'
 import type { EventLog } from './event-log.ts'
 import { toEventDocument, type EventDocument, type PikoEvent } from '../../events/event.ts'
 
@@ -9,14 +10,16 @@ import { toEventDocument, type EventDocument, type PikoEvent } from '../../event
 export class EventView {
   private readonly bus: EventBus
   private readonly log: EventLog
+  private readonly deletedTenants: DeletedTenants
 
-  constructor(bus: EventBus, log: EventLog) {
+  constructor(bus: EventBus, log: EventLog, deletedTenants: DeletedTenants) {
     this.bus = bus
     this.log = log
+    this.deletedTenants = deletedTenants
   }
 
   recent(search: EventSearch, limit: number): readonly EventDocument[] {
-    const events = this.log.all().filter((event) => matches(event, search))
+    const events = this.log.all().filter((event) => this.matches(event, search))
     return events.slice(Math.max(0, events.length - limit)).map(toEventDocument)
   }
 
@@ -27,7 +30,7 @@ export class EventView {
     stream: EventStream<EventDocument>,
   ): Promise<void> {
     const send = (event: PikoEvent): void => {
-      if (!matches(event, search)) return
+      if (!this.matches(event, search)) return
       const id = this.log.getPosition(event)
       stream.send({ id, type: event.type, data: toEventDocument(event) })
     }
@@ -45,13 +48,14 @@ export class EventView {
 
   private getBacklog(search: EventSearch, { after, last }: EventStreamStart): readonly PikoEvent[] {
     if (after !== undefined) return this.log.getEventsAfter(after)
-    const events = this.log.all().filter((event) => matches(event, search))
+    const events = this.log.all().filter((event) => this.matches(event, search))
     return events.slice(Math.max(0, events.length - last))
   }
-}
 
-function matches(event: PikoEvent, { types, tenant, subject }: EventSearch): boolean {
-  const tenants = tenant === undefined ? [] : [tenant]
-  const matchesSubject = subject === undefined || subject === event.subject
-  return matchesSubject && matchesFilter(event, { events: types, tenants })
+  private matches(event: PikoEvent, { types, tenant, subject }: EventSearch): boolean {
+    if (tenant && event.timeMs < this.deletedTenants.getReusedAtMs(tenant)) return false
+    const tenants = tenant === undefined ? [] : [tenant]
+    const matchesSubject = subject === undefined || subject === event.subject
+    return matchesSubject && matchesFilter(event, { events: types, tenants })
+  }
 }

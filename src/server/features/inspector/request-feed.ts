@@ -100,7 +100,7 @@ class RequestFeed implements RequestStreamer {
   }
 
   private async fetchBatch(query: RequestQuery): Promise<RequestsDocument> {
-    const { table, calls } = this.node
+    const { table, calls, tenants } = this.node
     const { results, missing: missingNodes } = await gather(
       calls,
       reachableIds(table),
@@ -113,8 +113,11 @@ class RequestFeed implements RequestStreamer {
       .map(withOutcome)
       .filter((request) => matchesFilter(query.filter, request))
       .toSorted(compareByTime)
+    const ownRecent = recent.filter(
+      ({ time, tenant_id: id = '' }) => Date.parse(time) >= tenants.deleted.getReusedAtMs(id),
+    )
     return {
-      requests: [...recent, ...requests.slice(0, STREAMED_REQUESTS_PER_SECOND_MAX)],
+      requests: [...ownRecent, ...requests.slice(0, STREAMED_REQUESTS_PER_SECOND_MAX)],
       skipped: skipped + Math.max(0, requests.length - STREAMED_REQUESTS_PER_SECOND_MAX),
       missing_nodes: missingNodes,
     }

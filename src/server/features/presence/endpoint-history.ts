@@ -1,4 +1,5 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
+import { tenantPrefix } from '../../tenants/route-key.ts'
 
 /** The retention time and the maximum number of offline endpoints in the history. */
 export interface HistoryLimits {
@@ -52,6 +53,19 @@ export class EndpointHistory {
     this.evictExpired(nowMs)
     if (state !== 'gone') yield* this.onlineEndpoints.values()
     if (state !== 'online') yield* this.offlineEndpoints.values()
+  }
+
+  /** Forgets what happened to a tenant's endpoints before `startMs`. */
+  forgetTenant(tenantId: string, startMs: number): void {
+    const isAffected = ({ routeKey, firstSeenMs }: EndpointRecord): boolean =>
+      firstSeenMs < startMs && routeKey.startsWith(tenantPrefix(tenantId))
+    for (const [routeKey, record] of this.offlineEndpoints)
+      if (isAffected(record)) this.offlineEndpoints.delete(routeKey)
+    for (const [routeKey, record] of this.onlineEndpoints) {
+      if (!isAffected(record)) continue
+      const onlineSinceMs = Math.max(record.onlineSinceMs, startMs)
+      this.onlineEndpoints.set(routeKey, { ...record, firstSeenMs: onlineSinceMs, onlineSinceMs })
+    }
   }
 
   /**

@@ -52,6 +52,7 @@ class EndpointView implements EndpointLookup {
     this.primary = primary
     this.history = history
     this.handlers = [historySync.handler]
+    node.tenants.deleted.watchReuse((tenantId, atMs) => history.forgetTenant(tenantId, atMs))
     table.watch({
       nodeChanged: (peer) => historySync.onNodeChanged(peer),
       endpointChanged: (routeKey, isServed) => {

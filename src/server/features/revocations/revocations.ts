@@ -39,6 +39,7 @@ const REVOCATION = defineRecordKind({
   parse: shapeValidator({ sinceMs: 'integer' }),
   budget: 250_000,
   revokesAccess: true,
+  outlivesTenant: (key, tenantId) => key.startsWith(`${tenantId}/`),
 })
 
 const revocationSchema = object(
@@ -282,6 +283,9 @@ export const revocations = defineFeature({
   build: (node) => {
     const { records, table, tenants, events, authentication } = node
     const connections = new RevokedConnections(node)
+    tenants.deleted.watchDeletions((tenantId, atMs) =>
+      connections.onRevoked(authentication.revokedTokens.setTenantCutoff(tenantId, atMs)),
+    )
     return {
       records,
       table,

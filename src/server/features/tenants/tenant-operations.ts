@@ -216,6 +216,9 @@ const createTenant = operation({
   scope: 'write',
   resource: 'tenant',
   summary: 'Creates a tenant on all nodes.',
+  description:
+    'If a deleted tenant had the same ID, `warnings` lists the rules, blocks and revocations ' +
+    'that remain. Issue the tokens of the new tenant after this request has returned.',
   body: object('NewTenant', 'A tenant, with the same settings as in `upstream.tenants`.', {
     id: nonEmpty(
       text('The tenant ID: up to 64 characters from `A-Z a-z 0-9 . _ -`.', {
@@ -280,7 +283,7 @@ const deleteTenant = operation({
   summary: 'Deletes a tenant that was created through the API, and closes its tunnels.',
   description:
     "Also deletes the tenant's enrolled agents, join keys, network services and captures. " +
-    'If the ' +
+    'Its tokens and access rules stay unusable, even for a new tenant with the same ID. If the ' +
     'status is 503, retry the request to complete the deletion.',
   params,
   response: writeResultSchema,

@@ -17,9 +17,10 @@ import { ApiError, checkPeersSupport } from '../../admin/api/api-error.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
 import { unscopedTokenRequired } from '../../admin/api/scoped-access.ts'
 import type { WriteResult } from '../../records/record-backend.ts'
-import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
+import { type RecordHandler, defineRecordKind, recordHandler } from '../../records/record-kind.ts'
 import { type NodeServices, type PrimaryServices, defineFeature } from '../feature.ts'
 import { KeyReuseWarnings } from './key-reuse-warnings.ts'
+import { TenantDeletions } from './tenant-deletions.ts'
 import {
   type TenantDocument,
   type TenantsDocument,
@@ -71,10 +72,9 @@ type WriteOutcome = Promise<TenantWrittenDocument | ApiError>
  * in its configuration file.
  */
 class TenantRecords {
-  readonly recordHandlers = [
-    recordHandler(TENANT, (id, record) => this.onRecordChanged(id, record?.value)),
-  ]
+  readonly recordHandlers: readonly RecordHandler[]
   private readonly node: NodeServices
+  private readonly deletions: TenantDeletions
   /** Undefined in a worker. */
   private readonly keyReuse: KeyReuseWarnings | undefined
   /**
@@ -111,6 +111,11 @@ class TenantRecords {
 
   constructor(node: NodeServices, primary: PrimaryServices | undefined) {
     this.node = node
+    this.deletions = new TenantDeletions(node)
+    this.recordHandlers = [
+      ...this.deletions.recordHandlers,
+      recordHandler(TENANT, (id, record) => this.onRecordChanged(id, record?.value)),
+    ]
     this.keyReuse = primary && new KeyReuseWarnings(node)
     primary?.problems.watch(() => this.keyReuse?.getProblems() ?? [])
   }
@@ -133,9 +138,10 @@ class TenantRecords {
     if (!isScoped) return this.put(id, settings)
     const error = this.validate(id, settings)
     if (error !== undefined) return error
+    const warnings = await this.deletions.prepareCreation(id, records.getDeletedAtMs(TENANT, id))
     const created = { value: { sinceMs: Date.now(), settings, incarnation: randomUUID() } }
     const result = await records.compareAndSet(TENANT, id, (value) => (value ? undefined : created))
-    return result === undefined ? existsError : { id, ...result }
+    return result === undefined ? existsError : this.toWrittenDocument(id, result, warnings)
   }
 
   async put(id: string, settings: TenantSettings): WriteOutcome {
@@ -150,9 +156,12 @@ class TenantRecords {
         `the tenant ${JSON.stringify(id)} has its own keys; include auth, or remove the keys ` +
           `first with "piko tenant update ${id} --unset auth"`,
       )
+    const warnings = previous
+      ? []
+      : await this.deletions.prepareCreation(id, records.getDeletedAtMs(TENANT, id))
     const { incarnation } = previous ?? { incarnation: randomUUID() }
     const value = { sinceMs: Date.now(), settings, ...(incarnation && { incarnation }) }
-    return this.toWrittenDocument(id, await records.put(TENANT, id, value))
+    return this.toWrittenDocument(id, await records.put(TENANT, id, value), warnings)
   }
 
   async update(id: string, update: TenantUpdate, isScoped: boolean): WriteOutcome {
@@ -177,14 +186,15 @@ class TenantRecords {
   async delete(id: string, isScoped: boolean): WriteOutcome {
     const { records, tenants } = this.node
     if (tenants.isFromFile(id)) return configuredTenantError(id)
-    // Delete the tenant record first, which revokes all access. If deleting its other records
-    // fails, a retry completes the cleanup.
+    // Delete the tenant record first, which revokes all access. If a later write fails, a retry
+    // completes the deletion.
     const deleteResult = isScoped
       ? await this.deleteIfKeyless(id)
       : records.get(TENANT, id) && (await records.delete(TENANT, id))
     if (deleteResult instanceof ApiError) return deleteResult
+    const cutoffResult = await this.deletions.storeCutoff(id, records.getDeletedAtMs(TENANT, id))
     const cleanupResult = await records.deleteTenantRecords(id)
-    const writeResult = deleteResult ?? cleanupResult
+    const writeResult = deleteResult ?? cutoffResult ?? cleanupResult
     return writeResult === undefined ? unknownTenantError(id) : { id, ...writeResult }
   }
 
@@ -194,11 +204,14 @@ class TenantRecords {
     return hasOwnKeys(value) ? KEYED_TENANT_ERROR : ((await swap({})) ?? CONCURRENT_CHANGE_ERROR)
   }
 
-  private toWrittenDocument(id: string, result: WriteResult): TenantWrittenDocument {
-    const document: TenantWrittenDocument = { id, ...result }
-    const warning = this.keyReuse?.getWarning(id)
-    if (warning === undefined) return document
-    return { ...document, warnings: [...(document.warnings ?? []), warning] }
+  private toWrittenDocument(
+    id: string,
+    result: WriteResult,
+    creationWarnings: readonly string[] = [],
+  ): TenantWrittenDocument {
+    const keyWarning = this.keyReuse?.getWarning(id) ?? []
+    const warnings = (result.warnings ?? []).concat(keyWarning, creationWarnings)
+    return { id, ...result, ...(warnings.length > 0 && { warnings }) }
   }
 
   private validate(id: string, settings: TenantSettings): ApiError | undefined {

@@ -6,6 +6,7 @@ import { classifyOutcome, countFailures, FAILURE_OUTCOMES } from '../../proxy/re
 import type { RequestUsage, RequestWatcher } from '../../proxy/request-telemetry.ts'
 import { KnownEndpoints } from '../../proxy/known-endpoints.ts'
 import type { Outcome } from '../../routing/client-exchange.ts'
+import { tenantPrefix } from '../../tenants/route-key.ts'
 import { FAILING_STREAK, type HealthReport, mergeHealthReports } from './health-report.ts'
 import { TrafficHistory } from './traffic-history.ts'
 import { type EndpointErrors, getWindow, STEP_MS, sum } from './traffic-points.ts'
@@ -70,6 +71,12 @@ export class TrafficRecorder implements RequestWatcher {
       history.retain(firstStep, lastStep)
       if (history.isEmpty) this.states.delete(routeKey)
     }
+  }
+
+  /** Drops the counts of a tenant's endpoints. They remain part of the total. */
+  forgetTenant(tenantId: string): void {
+    for (const [routeKey] of this.states)
+      if (routeKey.startsWith(tenantPrefix(tenantId))) this.states.delete(routeKey)
   }
 
   /** Returns an endpoint's history, or the total if `routeKey` is null. */

@@ -1,4 +1,5 @@
 import { beforeEach, expect, test, vi } from 'vitest'
+import { DeletedTenants } from '../../tenants/deleted-tenants.ts'
 import { FakeCalls } from '../../../../test/support/fakes/fake-calls.ts'
 import { ClusterTable } from '../../../cluster/cluster-table.ts'
 import { AccessLog } from '../../../log/access-log.ts'
@@ -38,6 +39,7 @@ function startNode() {
   table.addNode('n2', '10.0.0.2:8003', 0)
   const view = new TrafficView({
     table,
+    tenants: { deleted: new DeletedTenants() },
     config: { sharing: { enabled: false } },
     calls: calls.from('n1'),
     retryBudget: {

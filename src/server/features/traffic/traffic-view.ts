@@ -82,7 +82,7 @@ const SAMPLE_DELAY_MS = 100
 
 type TrafficViewOptions = Pick<
   NodeServices,
-  'table' | 'calls' | 'retryBudget' | 'limits' | 'config'
+  'table' | 'calls' | 'retryBudget' | 'limits' | 'config' | 'tenants'
 >
 
 /** Serves the traffic API by merging the counts of all nodes. */
@@ -120,6 +120,7 @@ export class TrafficView implements TrafficReader {
     this.options = options
     this.isSharingEnabled = options.config.sharing.enabled
     this.watcher = new TrafficRecorder(options.table)
+    options.tenants.deleted.watchReuse((tenantId) => this.watcher.forgetTenant(tenantId))
     this.scheduleSample()
   }
 

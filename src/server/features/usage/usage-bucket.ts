@@ -30,6 +30,8 @@ export interface BucketJson {
     tenantId: string,
     other: UsageRow,
     endpoints: readonly (readonly [endpointId: string, row: UsageRow])[],
+    /** Set if the tenant reused a deleted tenant's ID after the bucket's `sinceMs`. */
+    sinceMs?: number,
   ])[]
 }
 
@@ -42,6 +44,8 @@ export const parseBucket = shapeValidator({
 }) as (value: unknown) => BucketJson | undefined
 
 interface TenantUsage {
+  readonly tenantId: string
+  readonly sinceMs: number | undefined
   /**
    * The usage of endpoints without their own row, and of requests rejected before an endpoint was
    * resolved.
@@ -61,6 +65,8 @@ export class UsageBucket {
   /** When counting started within the hour, as Unix time in ms. */
   readonly sinceMs: number
   private readonly tenants = new Map<string, TenantUsage>()
+  /** The counts of deleted tenants whose IDs were reused. */
+  private readonly deletedTenants: TenantUsage[] = []
   private endpointCount = 0
 
   constructor(sinceMs: number) {
@@ -78,11 +84,7 @@ export class UsageBucket {
    * fill the bucket with made-up endpoint names.
    */
   getCounters(tenantId: string, endpointId: string | undefined, isServed: boolean): Usage {
-    let tenant = this.tenants.get(tenantId)
-    if (tenant === undefined) {
-      tenant = { other: createUsage(), endpoints: new Map() }
-      this.tenants.set(tenantId, tenant)
-    }
+    const tenant = this.tenants.get(tenantId) ?? this.addTenant(tenantId, undefined)
     if (endpointId === undefined) return tenant.other
     const existingUsage = tenant.endpoints.get(endpointId)
     if (existingUsage !== undefined) return existingUsage
@@ -94,6 +96,14 @@ export class UsageBucket {
     return usage
   }
 
+  /** Starts separate counts for a new tenant that reused a deleted tenant's ID at `sinceMs`. */
+  restartTenant(tenantId: string, sinceMs: number): void {
+    if (sinceMs <= this.sinceMs) return
+    const deletedTenant = this.tenants.get(tenantId)
+    if (deletedTenant !== undefined) this.deletedTenants.push(deletedTenant)
+    this.addTenant(tenantId, sinceMs)
+  }
+
   /**
    * Whether the bucket has room for rows of idle endpoints, which have a tunnel but no requests.
    */
@@ -102,11 +112,22 @@ export class UsageBucket {
   }
 
   toJson(): BucketJson {
-    const tenants = Array.from(this.tenants, ([tenantId, { other, endpoints }]) => {
+    const tenants = Array.from(this.listTenants(), ({ tenantId, sinceMs, other, endpoints }) => {
       const rows = Array.from(endpoints, ([id, usage]) => [id, toUsageRow(usage)] as const)
-      return [tenantId, toUsageRow(other), rows] as const
+      const entry = [tenantId, toUsageRow(other), rows] as const
+      return sinceMs === undefined ? entry : ([...entry, sinceMs] as const)
     })
     return { sinceMs: this.sinceMs, tenants }
+  }
+
+  private addTenant(tenantId: string, sinceMs: number | undefined): TenantUsage {
+    const tenant = { tenantId, sinceMs, other: createUsage(), endpoints: new Map<string, Usage>() }
+    this.tenants.set(tenantId, tenant)
+    return tenant
+  }
+
+  private listTenants(): TenantUsage[] {
+    return [...this.deletedTenants, ...this.tenants.values()]
   }
 
   /**
@@ -114,12 +135,12 @@ export class UsageBucket {
    * row.
    */
   private trim(): void {
-    const counts = Array.from(this.tenants.values()).flatMap(({ endpoints }) =>
+    const counts = this.listTenants().flatMap(({ endpoints }) =>
       Array.from(endpoints.values(), ({ requests }) => requests),
     )
     const threshold = counts.toSorted((a, b) => b - a)[RETAINED_ENDPOINTS_MAX - 1] ?? 0
     let tieSlotsLeft = RETAINED_ENDPOINTS_MAX - counts.filter((count) => count > threshold).length
-    for (const { endpoints, other } of this.tenants.values()) {
+    for (const { endpoints, other } of this.listTenants()) {
       for (const [endpointId, usage] of endpoints) {
         if (usage.requests > threshold || (usage.requests === threshold && tieSlotsLeft-- > 0))
           continue
@@ -145,13 +166,19 @@ export function computeWeight({ tenants }: BucketJson): number {
   return weight
 }
 
-/** Yields each row of a bucket. `endpointId` is undefined for a tenant's `other` row. */
-export function* iterateRows({
-  tenants,
-}: BucketJson): Generator<{ tenantId: string; endpointId: string | undefined; usage: Usage }> {
-  for (const [tenantId, overflowRow, endpoints] of tenants) {
-    yield { tenantId, endpointId: undefined, usage: parseUsageRow(overflowRow) }
+interface BucketRow {
+  readonly tenantId: string
+  /** When counting started for the tenant, as Unix time in ms. */
+  readonly sinceMs: number
+  /** Undefined for a tenant's `other` row. */
+  readonly endpointId: string | undefined
+  readonly usage: Usage
+}
+
+export function* iterateRows(bucket: BucketJson): Generator<BucketRow> {
+  for (const [tenantId, overflowRow, endpoints, sinceMs = bucket.sinceMs] of bucket.tenants) {
+    yield { tenantId, sinceMs, endpointId: undefined, usage: parseUsageRow(overflowRow) }
     for (const [endpointId, row] of endpoints)
-      yield { tenantId, endpointId, usage: parseUsageRow(row) }
+      yield { tenantId, sinceMs, endpointId, usage: parseUsageRow(row) }
   }
 }

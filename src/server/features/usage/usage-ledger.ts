@@ -3,6 +3,7 @@ import { setImmediate as nextTick } from 'node:timers/promises'
 import { describeError } from '../../../std/errors.ts'
 import { shapeValidator } from '../../../std/shape.ts'
 import { defineCall, parseNoBody, type CallHandler, createCallHandler } from '../../rpc/call.ts'
+import type { DeletedTenants } from '../../tenants/deleted-tenants.ts'
 import type { NodeServices } from '../feature.ts'
 import type { UsageMeter } from './usage-meter.ts'
 import { HOUR_MS, type BucketJson } from './usage-bucket.ts'
@@ -84,6 +85,7 @@ export function createMeterReporter(
 
 interface UsageLedgerOptions extends UsageReplicatorOptions {
   readonly database?: UsageTable | undefined
+  readonly deletedTenants: DeletedTenants
   /**
    * Returns the time used to expire buckets. This is the record store's GC watermark rather than
    * the local clock, so a clock that runs ahead cannot erase usage data.
@@ -196,7 +198,7 @@ export class UsageLedger {
   }
 
   private async sum({ ids, ...filter }: SumRequest): Promise<UsageSumJson> {
-    const usageSum = new UsageSum()
+    const usageSum = new UsageSum(this.options.deletedTenants)
     for (const id of ids) {
       const bucket = this.options.store.get(String(id))
       if (bucket !== undefined) usageSum.addBucket(bucket, filter)

@@ -90,6 +90,12 @@ export class UsageMeter implements RequestWatcher {
     }
   }
 
+  /** Starts separate counts for a new tenant that reused a deleted tenant's ID at `sinceMs`. */
+  restartTenant(tenantId: string, sinceMs: number): void {
+    this.rollOver()
+    this.bucket.restartTenant(tenantId, sinceMs)
+  }
+
   /** Starts a new bucket if the hour is over, or if the clock was set back by more than an hour. */
   private rollOver(): void {
     const remainingMs = this.bucket.endMs - Date.now()

@@ -24,7 +24,10 @@ const countProperties = {
 }
 
 const tenantUsageSchema = object('TenantUsage', "A tenant's usage.", {
-  tenant_id: text('The tenant ID; empty for usage that belongs to no tenant.'),
+  tenant_id: text(
+    'The tenant ID; empty for usage that belongs to no tenant. Once a new tenant has the ID of a ' +
+      'deleted one, the usage of the deleted tenant is under `<id>:deleted`.',
+  ),
   ...countProperties,
 })
 

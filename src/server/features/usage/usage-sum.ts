@@ -1,4 +1,5 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
+import type { DeletedTenants } from '../../tenants/deleted-tenants.ts'
 import { toRouteKey } from '../../tenants/route-key.ts'
 import { iterateRows, type BucketJson } from './usage-bucket.ts'
 import {
@@ -22,14 +23,23 @@ export interface UsageSumJson {
   readonly endpoints: readonly (readonly [RouteKey, UsageRow])[]
 }
 
-/** Aggregates usage across hours and nodes. */
+/**
+ * Aggregates usage across hours and nodes. Once a deleted tenant's ID is reused, its usage counts
+ * under `<id>:deleted`, which no tenant can have.
+ */
 export class UsageSum {
   readonly total = createUsage()
   private readonly tenants = new Map<string, Usage>()
   private readonly endpoints = new Map<RouteKey, Usage>()
+  private readonly deletedTenants: DeletedTenants
+
+  constructor(deletedTenants: DeletedTenants) {
+    this.deletedTenants = deletedTenants
+  }
 
   addBucket(bucket: BucketJson, { tenant, endpoint }: UsageFilter): void {
-    for (const { tenantId, endpointId, usage } of iterateRows(bucket)) {
+    for (const { tenantId: id, sinceMs, endpointId, usage } of iterateRows(bucket)) {
+      const tenantId = sinceMs < this.deletedTenants.getReusedAtMs(id) ? `${id}:deleted` : id
       if (tenant !== undefined && tenantId !== tenant) continue
       if (endpoint !== undefined && endpointId !== endpoint) continue
       this.addTenant(tenantId, usage)

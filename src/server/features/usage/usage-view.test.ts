@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { DeletedTenants } from '../../tenants/deleted-tenants.ts'
 import { FakeCalls } from '../../../../test/support/fakes/fake-calls.ts'
 import { ClusterTable } from '../../../cluster/cluster-table.ts'
 import { RecordingLogger } from '../../../../test/support/piko/recording-logger.ts'
@@ -28,6 +29,7 @@ class FakeCluster {
       store,
       calls,
       logger,
+      deletedTenants: new DeletedTenants(),
       getGcWatermarkMs: Date.now,
     })
     this.calls.handle(
@@ -44,7 +46,7 @@ class FakeCluster {
           { requestBytes: 3, responseBytes: 4, durationMs: 0 },
         ),
       read: async (search = {}) =>
-        new UsageView(table, calls).read({
+        new UsageView(table, calls, new DeletedTenants()).read({
           fromMs: undefined,
           toMs: undefined,
           tenant: undefined,

@@ -7,6 +7,7 @@ import type {
   UsageSearch,
   UsageReader,
 } from './usage-operations.ts'
+import type { DeletedTenants } from '../../tenants/deleted-tenants.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import { SAVE_INTERVAL_MS } from './usage-replicator.ts'
 import {
@@ -36,9 +37,16 @@ import { describeError } from '../../../std/errors.ts'
 export class UsageView implements UsageReader {
   private readonly table: ClusterTable
   private readonly calls: Calls
+  private readonly deletedTenants: DeletedTenants
   private readonly database: UsageTable | undefined
 
-  constructor(table: ClusterTable, calls: Calls, database?: UsageTable) {
+  constructor(
+    table: ClusterTable,
+    calls: Calls,
+    deletedTenants: DeletedTenants,
+    database?: UsageTable,
+  ) {
+    this.deletedTenants = deletedTenants
     this.database = database
     this.table = table
     this.calls = calls
@@ -53,7 +61,7 @@ export class UsageView implements UsageReader {
     // period.
     const period = { fromMs: fromMs - HOUR_MS, toMs }
     const indexes = await this.fetchIndexes(period)
-    const usageSum = new UsageSum()
+    const usageSum = new UsageSum(this.deletedTenants)
     const failedReplicas = await Promise.all(
       Array.from(assignBuckets(indexes.results, fromMs), async ([holder, ids]) =>
         this.addTo(usageSum, holder, { ids, tenant, endpoint }),

@@ -36,13 +36,24 @@ export const usage = defineFeature({
     const store = new UsageStore({ directory, logger })
     const database = primary?.database && new UsageTable(primary.database)
     const getGcWatermarkMs = () => node.records.gcWatermarkMs
+    const deletedTenants = node.tenants.deleted
     const ledger =
       primary &&
-      new UsageLedger({ nodeId, table, calls, store, database, getGcWatermarkMs, logger })
+      new UsageLedger({
+        nodeId,
+        table,
+        calls,
+        store,
+        database,
+        deletedTenants,
+        getGcWatermarkMs,
+        logger,
+      })
     const meter = new UsageMeter()
+    deletedTenants.watchReuse((tenantId, atMs) => meter.restartTenant(tenantId, atMs))
     const reporter = createMeterReporter(node, meter)
     if (primary === undefined) setTimeout(() => void reporter.send(), FIRST_SEND_DELAY_MS).unref()
-    const view = new UsageView(table, calls, database)
+    const view = new UsageView(table, calls, deletedTenants, database)
     return {
       read: async (search) => view.read(search),
       handlers: [reporter.handler, ...(ledger?.handlers ?? [])],

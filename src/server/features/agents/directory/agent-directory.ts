@@ -247,7 +247,7 @@ class AgentDirectory implements AgentLookup {
   private async refreshFromFeeds(waitMs = READ_TIMEOUT_MS): Promise<void> {
     this.lastReadAtMs = performance.now()
     await Promise.race([this.feedReader.read(), SYSTEM_TIMERS.wait(waitMs)])
-    this.agents.evictExpired(Date.now())
+    this.agents.evictExpired(Date.now(), this.node.tenants.deleted)
   }
 
   /**

@@ -1,4 +1,5 @@
 import { beforeEach, expect, test, vi } from 'vitest'
+import { DeletedTenants } from '../../../tenants/deleted-tenants.ts'
 import { FakeCalls } from '../../../../../test/support/fakes/fake-calls.ts'
 import { DEFAULT_ANNOUNCEMENT } from '../../../../protocol/agent-announcement.ts'
 import { ClusterTable } from '../../../../cluster/cluster-table.ts'
@@ -58,7 +59,7 @@ function startNode(pageBytes = 100_000) {
     },
     find: async (search = {}) => {
       await feeds.read()
-      agents.evictExpired(Date.now())
+      agents.evictExpired(Date.now(), new DeletedTenants())
       const found = await findAgents(agents, { state: 'all', sort: 'name', limit: 100, ...search })
       return { ...found, names: found.items.map(({ id }) => splitAgentDirectoryId(id).name) }
     },

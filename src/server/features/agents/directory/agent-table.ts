@@ -1,3 +1,4 @@
+import type { DeletedTenants } from '../../../tenants/deleted-tenants.ts'
 import type { AgentName, AgentRecord } from '../agent-record.ts'
 import type { AgentFeedEntry } from './local-agents.ts'
 import {
@@ -278,10 +279,17 @@ export class AgentTable {
     }
   }
 
-  /** Evicts non-enrolled agents that have been offline for longer than `retentionMs`. */
-  evictExpired(nowMs: number): void {
+  /**
+   * Evicts non-enrolled agents that have been offline for longer than `retentionMs`, or whose
+   * tenant's ID has been reused since.
+   */
+  evictExpired(nowMs: number, deletedTenants: DeletedTenants): void {
     for (const row of this.offlineRows) {
-      if (nowMs - (row.lastKnown?.atMs ?? 0) > this.retentionMs) this.drop(row)
+      const oldestMs = Math.max(
+        nowMs - this.retentionMs,
+        deletedTenants.getReusedAtMs(row.tenantId),
+      )
+      if ((row.lastKnown?.atMs ?? 0) < oldestMs) this.drop(row)
     }
   }
 
