@@ -207,7 +207,7 @@ function buildLabels(metadata: { version: string; commit: string; created: strin
   const { PIKO_SOURCE_URL: sourceUrl = '' } = process.env
   const ociLabels = {
     title: 'piko',
-    description: 'A tunnel for production traffic: reach services without a public address.',
+    description: 'A tunnel for production traffic to customer networks, BYOC and devices.',
     version,
     revision: commit,
     created,

@@ -15,7 +15,9 @@ const linkedFiles = new LinkedFiles(REPOSITORY, Object.values(LOGO))
 /** The site mirrors the repository's layout, so the same relative links work here and on GitHub. */
 export default defineConfig({
   title: 'Piko',
-  description: 'An open-source, self-hosted alternative to ngrok for production traffic.',
+  description:
+    'A tunnel for production traffic to customer networks, BYOC and devices, ' +
+    'as a cluster that is simple to host on Kubernetes.',
   // GitHub Pages serves a project's site under /<repository>/.
   base: `${process.env['DOCS_BASE_PATH'] ?? ''}/`,
   srcDir: REPOSITORY,
