@@ -2,10 +2,12 @@ import { chmodSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync 
 import { join } from 'node:path'
 import { build, type Plugin, transformSync } from 'esbuild'
 import type { BuiltPages } from '../src/built-pages.ts'
+import { VERSION } from '../src/std/version.ts'
 import { getBuildCommit } from './build-commit.ts'
 import { buildPages } from './build-pages.ts'
 import { joinChunks } from './bundle-chunks.ts'
 import { collectBundleLicences, LICENCES_FILE } from './release/licences.ts'
+import { readPackageVersion } from './release/tools.ts'
 
 const BUNDLE_FILE = 'piko.cjs'
 /** Symlinks to the bundle. `pico` exists because the earliest documentation used that name. */
@@ -45,7 +47,11 @@ const LAZY_YAML: Plugin = {
  * Identifiers are not minified, so that stack traces in logs stay readable.
  */
 export async function bundleProgram(directory: string): Promise<BuiltPages> {
-  const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
+  const version = readPackageVersion()
+  if (version !== VERSION)
+    throw new Error(
+      `package.json has version ${version}, but the source has ${VERSION}; run "npm run version"`,
+    )
   const { pages, inputs: pageInputs } = await buildPages()
   const { metafile, outputFiles } = await build({
     entryPoints: { main: 'src/main.ts', yaml: 'yaml' },

@@ -8,7 +8,6 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import { VERSION } from '../src/std/version.ts'
 import { writeTarGz } from './release/archive.ts'
 import { getBuildInfo } from './release/build-info.ts'
 import { packageCharts } from './release/charts.ts'
@@ -75,13 +74,11 @@ await runScript(async () => {
 })
 
 function checkVersion(version: string): void {
-  const versions = { 'package.json': readPackageVersion(), 'src/std/version.ts': VERSION }
-  for (const [file, found] of Object.entries(versions)) {
-    if (found === version) continue
+  const found = readPackageVersion()
+  if (found !== version)
     throw new ScriptError(
-      `${file} has version ${found}, not ${version}; see docs/reference/releases.md`,
+      `package.json has version ${found}, not ${version}; run "npm version ${version}"`,
     )
-  }
 }
 
 /** Packages the Grafana dashboards and alert rules, without the dashboards' TypeScript sources. */

@@ -1,2 +1,2 @@
-/** Piko's version. It duplicates package.json, which is not available in SDK bundles. */
-export const VERSION = '0.6.0'
+/** Piko's version. Do not edit it: `npm version` copies it from package.json. */
+export const VERSION = '1.0.0'

@@ -7,6 +7,7 @@ import { releases } from '../releases/releases.ts'
 import { startShared } from '../support/runner/clean-up.ts'
 import { eventually } from '../support/runner/eventually.ts'
 import { Pebble } from '../support/tls/pebble.ts'
+import { relabelBundle } from '../support/piko/releases.ts'
 import { BUNDLE } from '../support/piko/running-program.ts'
 import { Host, makeNetwork, NODE_ADDRESS } from './host.ts'
 import { bundleCommit, patchProgram } from './programs.ts'
@@ -287,7 +288,7 @@ test('after an upgrade by npm, the documented command installs the new version',
   const installPackage = async (version: string) => {
     const manifest = { name: 'piko', version, bin: { piko: BUNDLE } }
     server.save('/srv/package/package.json', JSON.stringify(manifest))
-    server.save(`/srv/package/${BUNDLE}`, readFileSync(BUNDLE, 'utf8').replaceAll(VERSION, version))
+    server.save(`/srv/package/${BUNDLE}`, relabelBundle(version))
     await server.must('cd /srv; tar -czf piko.tgz package; npm install --global --offline piko.tgz')
   }
   await installPackage('8.0.0')

@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
-import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { VERSION } from '../../src/std/version.ts'
-import { BUNDLE } from '../support/piko/running-program.ts'
+import { relabelBundle } from '../support/piko/releases.ts'
 import { startShared } from '../support/runner/clean-up.ts'
 import { eventually } from '../support/runner/eventually.ts'
 import { Pebble } from '../support/tls/pebble.ts'
@@ -18,10 +17,7 @@ export function buildVersion(version: string): string {
   const path = JSON.stringify(`/etc/fault-${version}`)
   const hook = `{const fs = require('node:fs')
     if (fs.existsSync(${path})) eval(fs.readFileSync(${path}, 'utf8'))}`
-  return readFileSync(BUNDLE, 'utf8')
-    .replace(`VERSION="${VERSION}"`, `VERSION="${version}"`)
-    .replace(`{"version":"${VERSION}"`, `{"version":"${version}"`)
-    .replace("'use strict';", `$&${hook}`)
+  return relabelBundle(version).replace("'use strict';", `$&${hook}`)
 }
 
 /** A node that serves a signed NEW_VERSION, and the machines around it. */

@@ -1,11 +1,21 @@
 import { generateKeyPairSync, hash } from 'node:crypto'
-import { mkdtempSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { signRelease } from '../../../src/auth/release-signature.ts'
 import { VERSION } from '../../../src/std/version.ts'
+import { BUNDLE } from './running-program.ts'
 
 export const makeReleaseKey = () => generateKeyPairSync('ed25519').privateKey
+
+/** Returns the source of a bundle, by default this build's, under another version. */
+export function relabelBundle(version: string, path = BUNDLE): string {
+  const source = readFileSync(path, 'utf8')
+  const [, current] = /JSON\.parse\('\{"version":"([^"]+)"/.exec(source)
+  return source
+    .replace(`VERSION="${current}"`, `VERSION="${version}"`)
+    .replace(`JSON.parse('{"version":"${current}"`, `JSON.parse('{"version":"${version}"`)
+}
 
 /** Creates a `downloads.dir` with one file, the flags that serve it, and a way to sign it. */
 export function makeRelease(content = 'a build') {

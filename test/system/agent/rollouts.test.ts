@@ -1,4 +1,4 @@
-import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -8,9 +8,8 @@ import { VERSION } from '../../../src/std/version.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { send } from '../../support/http/http-client.ts'
 import { startMember } from '../../support/piko/cluster.ts'
-import { makeRelease, makeReleaseKey } from '../../support/piko/releases.ts'
+import { makeRelease, makeReleaseKey, relabelBundle } from '../../support/piko/releases.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
-import { BUNDLE } from '../../support/piko/running-program.ts'
 import { FAILURE, startUpdatingAgent, STATUS } from '../../support/piko/updating-agent.ts'
 import { eventually } from '../../support/runner/eventually.ts'
 import { TestCa } from '../../support/tls/certificates.ts'
@@ -160,7 +159,7 @@ test('a rollout survives a restart, but selects nobody for a newer build or afte
 test('failed and stalled updates are reported, but a finished rollout is not', async () => {
   const { node, piko, publish, release, api } = await start()
   const oldBundle = join(release.dir, 'old.cjs')
-  writeFileSync(oldBundle, readFileSync(BUNDLE, 'utf8').replaceAll(`"${VERSION}"`, '"0.0.1"'))
+  writeFileSync(oldBundle, relabelBundle('0.0.1'))
   const url = `https://${formatHostPort(node.addresses.upstream)}`
   const flags = [`--connect.url=${url}`, `--connect.tls.root-cas=${ca.cert}`]
   const outdated = startUpdatingAgent('pump-1', flags, STATUS, oldBundle)
@@ -199,7 +198,7 @@ test('failed and stalled updates are reported, but a finished rollout is not', a
 test('a rollout warns that a newer device will not downgrade', async () => {
   const { node, piko, publish, release, api } = await start()
   const newBundle = join(release.dir, 'new.cjs')
-  writeFileSync(newBundle, readFileSync(BUNDLE, 'utf8').replaceAll(`"${VERSION}"`, '"99.0.0"'))
+  writeFileSync(newBundle, relabelBundle('99.0.0'))
   const url = `https://${formatHostPort(node.addresses.upstream)}`
   const flags = [`--connect.url=${url}`, `--connect.tls.root-cas=${ca.cert}`]
   startUpdatingAgent('pump-1', flags, STATUS, newBundle)
