@@ -248,7 +248,9 @@ test.each(
     writeFileSync(join(chart, 'values.yaml'), old)
     const flags = name === 'piko' ? ['--set', 'clusterSecret.existingSecret=a'] : []
     const rendered = helm('template', 'release', chart, '--kube-version', '1.31.0', ...flags)
-    expect(rendered).toBe(template(name, ...flags, '--set', 'topologySpread.zone=false'))
+    // The old values lack this default before 0.6.0, which turns it off.
+    const zone = parse(String(old)).topologySpread?.zone ?? false
+    expect(rendered).toBe(template(name, ...flags, '--set', `topologySpread.zone=${zone}`))
   },
 )
 

@@ -36,7 +36,7 @@ test('the release saves logins and installs an agent', async () => {
 })
 
 async function logInWithProvider(host: Host): Promise<void> {
-  const { provider, url } = await startCliLogin()
+  const { provider, url } = await startCliLogin({ clientSecret: MADE_UP.clientSecret })
   host.save('/srv/browser', 'printf %s "$1" > /srv/link')
   const login = host.must(`BROWSER='/bin/sh /srv/browser' piko login ${url} --context sso`)
   const readLink = () => readFileSync(join(host.root, 'srv/link'), 'utf8')

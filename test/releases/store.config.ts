@@ -6,7 +6,11 @@ export default defineConfig({
   test: {
     // The project that scripts/test-systemd.sh selects.
     name: 'systemd',
-    include: ['test/releases/store.ts', 'test/releases/store-host.ts'],
+    include: [
+      'test/releases/store.ts',
+      'test/releases/store-host.ts',
+      'test/releases/store-device.ts',
+    ],
     globalSetup: 'test/support/runner/temporary-directory.ts',
     testTimeout: 300_000,
   },

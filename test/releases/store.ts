@@ -12,12 +12,14 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
+import { UPDATE_STATUS_VARIABLE } from '../../src/protocol/updates.ts'
 import { startPostgres } from '../support/servers/database-server.ts'
 import { eventually } from '../support/runner/eventually.ts'
 import { send } from '../support/http/http-client.ts'
 import { HttpService } from '../support/http/http-service.ts'
 import { Pebble, problem, reservedPort } from '../support/tls/pebble.ts'
 import { RunningProgram } from '../support/piko/running-program.ts'
+import { FAILURE, STATUS } from '../support/piko/updating-agent.ts'
 import {
   CLAIMED_HOST,
   MADE_UP,
@@ -44,6 +46,8 @@ const LISTS = [
   'join-keys',
   'agents',
   'ports',
+  'releases',
+  'rollouts',
 ]
 
 const scratch = mkdtempSync(join(tmpdir(), 'piko-store-'))
@@ -74,9 +78,16 @@ type Node = Awaited<ReturnType<typeof startNode>>
 /** The first run ends cleanly, so its records are in the snapshot. Resolves with a join key. */
 async function writeSnapshot(): Promise<string> {
   const port = await reservedPort()
-  const node = await startNode(...orderingFlags(), `--proxy.tcp-port-range=${port}-${port}`)
+  const node = await startNode(
+    ...orderingFlags(),
+    `--proxy.tcp-port-range=${port}-${port}`,
+    '--sharing.enabled',
+    '--downloads.enabled',
+    '--upstream.public-url=https://piko.test',
+  )
   await joinAndLeave(node)
   await writeSettings(node)
+  await writeRollouts(node)
   const terms = { names: 'pump-*', uses: 10, labels: { site: 'north' }, approve: true }
   const replicas = { shared: ['pumps'], reenroll: 'approve' }
   const { key } = await node.api('POST', 'join-keys', { ...terms, ...replicas })
@@ -93,6 +104,7 @@ async function writeSnapshot(): Promise<string> {
   const agent = await enroll(node, 'pump-1', key, join(folder, 'agent'))
   await node.api('PATCH', 'agents/pump-1', { labels: { site: 'south' } })
   await approveAndCertify(node)
+  await certifyShare(node)
   const tls = { servername: 'pump-1.piko.test', ca: pebble.rootPem }
   const request = { tls, headers: { host: tls.servername, 'x-piko-endpoint': 'pump-1' } }
   for (let count = 0; count < 3; count++)
@@ -154,6 +166,27 @@ async function approveAndCertify({ api }: Node): Promise<void> {
   await logged(/"urgentMs":/)
   await api('POST', 'certificates/pump-1.piko.test/revoke', { reason: 'superseded' })
   await logged(/^(?=.*"urgentRenewals":1).*"explanationUrl":/m)
+}
+
+/** The certificate of a share is charged to its account. */
+async function certifyShare({ upstream }: Node): Promise<void> {
+  const token = piko('token', 'create', `--key=${MADE_UP.upstreamKey}`, '--user=ann').trim()
+  const flags = [`--connect.url=${upstream}`, `--connect.token=${token}`]
+  const agent = start('agent', 'http', 'public-ann--web', `${service.port}`, ...flags)
+  await logged(/"kind":"acme-certificate","key":"[^"]*public-ann--web/)
+  await agent.stop('SIGTERM')
+}
+
+/** Publishes a signature of the release, and leaves one rollout retried and another paused. */
+async function writeRollouts({ api, admin }: Node): Promise<void> {
+  const [key, signature] = ['update.pem', 'piko.sig'].map((name) => join(scratch, name))
+  piko('key', 'generate', key)
+  writeFileSync(signature, piko('release', 'sign', `--key-file=${key}`))
+  piko('release', 'publish', signature, `--server.url=${admin}`)
+  await api('PUT', `rollouts/${STATUS.group}`, { percent: 100 })
+  await api('POST', `rollouts/${STATUS.group}/retry`)
+  await api('PUT', 'rollouts/default', { percent: 10 })
+  await api('POST', 'rollouts/default/pause')
 }
 
 /** Waits until the node has appended a matching record to its log. */
@@ -301,15 +334,18 @@ async function startNode(...flags: string[]) {
   return { child, admin, upstream, api, proxy, gossip: `127.0.0.1:${started['gossip-port']}` }
 }
 
-/** Starts an agent, and resolves when the node has its record. */
+/** Starts an agent that reports a failed update, and resolves when the node has its record. */
 async function enroll(node: Node, name: string, joinKey: string, keyFolder = join(scratch, name)) {
-  const agent = start(
+  const statusFile = join(scratch, `${name}.status.json`)
+  writeFileSync(statusFile, JSON.stringify({ ...STATUS, failure: FAILURE }))
+  const args = [
     ...`agent http ${name} 127.0.0.1:${service.port} --connect.tunnels=1`.split(' '),
     `--connect.url=${node.upstream}`,
     `--connect.name=${name}`,
     `--connect.join-key=${joinKey}`,
     `--state-dir=${keyFolder}`,
-  )
+  ]
+  const agent = new RunningProgram([program, ...args], { [UPDATE_STATUS_VARIABLE]: statusFile })
   await eventually(async () => {
     const { agents } = await node.api('GET', 'agents')
     assert(agents.some((one) => one.name === name))

@@ -16,6 +16,7 @@ export const MADE_UP = {
   proxyKey: 'a-key-of-the-proxy-port-for-tests-only',
   tenantKey: 'a-key-of-the-tenant-acme-for-tests-only-01',
   clusterSecret: 'a-secret-of-the-cluster-for-tests-only',
+  clientSecret: 'a-secret-of-the-cli-client-for-tests-only',
   passphrase: 'a passphrase for tests only',
   sealKey: '0123456789abcdef'.repeat(4),
 }

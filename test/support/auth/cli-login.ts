@@ -11,7 +11,7 @@ const renderForm = (context, form) => {
  * Starts a provider that rotates refresh tokens and a node that publishes it, for a user with an
  * empty home directory. Access tokens are opaque unless `audience` is a URL.
  */
-export async function startCliLogin({ audience = 'https://piko.test' } = {}) {
+export async function startCliLogin({ audience = 'https://piko.test', clientSecret = '' } = {}) {
   let lifetimeS = 3_600
   const longLived = ['DeviceCode', 'Grant', 'IdToken', 'Interaction', 'RefreshToken', 'Session']
   const provider = await OpenIdProvider.start({
@@ -36,7 +36,8 @@ export async function startCliLogin({ audience = 'https://piko.test' } = {}) {
   await provider.addClient({
     client_id: 'piko-cli',
     application_type: 'native',
-    token_endpoint_auth_method: 'none',
+    token_endpoint_auth_method: clientSecret ? 'client_secret_post' : 'none',
+    client_secret: clientSecret || undefined,
     redirect_uris: ['http://127.0.0.1/callback'],
     grant_types: [
       'authorization_code',
@@ -49,7 +50,11 @@ export async function startCliLogin({ audience = 'https://piko.test' } = {}) {
   const node = await startServer(
     [],
     JSON.stringify({
-      upstream: { auth: { issuers: [{ ...issuer, client_id: 'piko-cli' }] } },
+      upstream: {
+        auth: {
+          issuers: [{ ...issuer, client_id: 'piko-cli', client_secret: clientSecret || undefined }],
+        },
+      },
       proxy: { auth: { issuers: [issuer] } },
     }),
   )

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { connect } from 'node:tls'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { run } from '../../../src/cli/run.ts'
+import { PROGRESS_RECORD } from '../../../src/server/features/acme/records.ts'
 import { getWebhookKey } from '../../../src/server/features/webhooks/webhook.ts'
 import { decryptRecords } from '../../../src/server/records/store/sealed-records.ts'
 import { formatHostPort } from '../../../src/std/host-port.ts'
@@ -169,7 +170,9 @@ describe.each(StoredState.all())('state written by $version', (stored) => {
     const socket = connect({ ...addresses.proxy, servername, rejectUnauthorized: false })
     onTestFinished(() => void socket.destroy())
     await once(socket, 'secureConnect')
-    const { value } = expected.records.find(({ kind }) => kind === 'acme-certificate')
+    const { value } = expected.records.find(
+      ({ kind, key }) => kind === 'acme-certificate' && key.includes(servername),
+    )
     expect(socket.getPeerCertificate().raw).toEqual(new X509Certificate(value.chain).raw)
   })
 
@@ -230,6 +233,26 @@ test.each(StoredState.having('node/routes.json'))(
   },
 )
 
+test.each(StoredState.all().filter(({ expected }) => 'rollouts' in expected.responses))(
+  "a node reads the rollouts, update reports and shares' certificate quota that $version stored",
+  async (stored) => {
+    stored.setClock()
+    const node = await startServer([`--state-dir=${stored.copyOf('node')}`])
+    const api = new ApiClient(node)
+    const { update } = stored.recordsInForce.find(
+      ({ kind, key }) => kind === 'agent-sighting' && key.includes('pump-1'),
+    ).value
+    const rollout = await api.get('getRollout', { params: { group: update.group } })
+    expect(rollout).toMatchObject({
+      version: stored.version,
+      attempt: 1,
+      keys: [{ key: update.keys[0] }],
+    })
+    const orders = node.server.components.records.list(PROGRESS_RECORD)
+    expect(orders.flatMap(({ value }) => value.account ?? [])).toEqual(['ann'])
+  },
+)
+
 const isRemoval = ({ kind }) => kind === 'agent-removal'
 
 test.each(StoredState.all().filter(({ recordsInForce }) => recordsInForce.some(isRemoval)))(
@@ -278,13 +301,17 @@ test.each(StoredState.having('agent/agent.receipt'))(
     const agent = startAgent(node.addresses.upstream, service, { endpointId: 'pump-1', flags })
     await node.log.logged('agent waits for approval')
     const name = stored.read('agent/agent.name').trim()
-    const { tenant_id: tenantId, ...terms } = JSON.parse(stored.read('agent/agent.receipt'))
+    const receipt = JSON.parse(stored.read('agent/agent.receipt'))
+    const { tenant_id: tenantId, join_key_names: joinKeyNames, ...terms } = receipt
     const { agents } = await api.get('listAgents')
     expect(agents).toMatchObject([
       { name, tenant_id: tenantId, enrollment: { ...terms, cause: 'forgotten' } },
     ])
     const query = { key_fingerprint: agents[0].enrollment.key_fingerprint }
     await api.get('approveAgent', { params: { name }, query })
+    // The API does not show this term.
+    const record = node.server.components.records.all().find(({ kind }) => kind === 'agent')
+    expect(record.value.joinKeyNames).toBe(joinKeyNames)
     await agent
     await node.log.logged('upstream connected')
   },

@@ -2,21 +2,35 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { agentConfig } from '../../../src/agent/settings.ts'
+import { parseUpdateKeys, verifyRelease } from '../../../src/auth/release-signature.ts'
 import { NO_FLAGS } from '../../../src/cli/command.ts'
 import { withAdminContext } from '../../../src/cli/contexts/admin-context.ts'
 import { getContextPath } from '../../../src/cli/contexts/context-file.ts'
 import { getEndpointLogin } from '../../../src/cli/contexts/endpoint-login.ts'
 import { readAgentWithListener } from '../../../src/cli/install/change-listeners.ts'
+import { getSlots } from '../../../src/cli/install/installation.ts'
 import { LOCAL_MACHINE } from '../../../src/cli/install/machine.ts'
+import { getAgentServiceNames } from '../../../src/cli/install/service-names.ts'
+import { listFingerprints, readUpdateSettings } from '../../../src/cli/install/update-settings.ts'
+import { buildUpdateStatus, readUpdateState } from '../../../src/cli/install/update-state.ts'
 import { apiConfig } from '../../../src/cli/api/settings.ts'
 import { loadCommand, loadConfig } from '../../../src/config/read/load-config.ts'
 import { section } from '../../../src/config/schema/section.ts'
 import { text } from '../../../src/config/schema/text-fields.ts'
 import { MADE_UP, StoredState } from '../../releases/stored-state.ts'
-import { settingsFile } from '../../support/piko/piko.ts'
+import { ApiClient } from '../../support/admin/api-client.ts'
+import { settingsFile, startServer } from '../../support/piko/piko.ts'
 import { runPiko } from '../../support/piko/run-piko.ts'
+import { startUpdatingAgent } from '../../support/piko/updating-agent.ts'
 
-/** Commands that read the files of an earlier release's `piko login` and `piko install`. */
+/** Commands that read the files of an earlier release's `piko login`, `piko install` and updater. */
+
+/** Returns a machine whose root is a directory of the stored state. */
+function openMachine(stored: StoredState, root: string) {
+  const inRoot = (method) => (path) => LOCAL_MACHINE[method](stored.path(join(root, path)))
+  const [stat, list, read] = ['stat', 'list', 'read'].map(inRoot)
+  return { stat, list, read, realPath: (path) => path }
+}
 
 const openEndpointLogin = (env) =>
   getEndpointLogin({
@@ -64,21 +78,21 @@ describe.each(StoredState.having('config'))('contexts.json written by $version',
     onTestFinished(() => void vi.useRealTimers())
     const login = openEndpointLogin(env)
     expect({ ...login, token: await login.token() }).toMatchObject(expected)
+    expect(login.read().oidc).toEqual(oidc)
   })
 })
 
 test.each(StoredState.having('host'))(
   'adding a listener to an agent installed by $version keeps its listeners and secrets',
   (stored) => {
-    const inHost = (method) => (path) => LOCAL_MACHINE[method](stored.path(join('host', path)))
-    const [stat, list, read] = ['stat', 'list', 'read'].map(inHost)
-    const unit = String(read('/etc/systemd/system/piko-agent@pump.service'))
+    const machine = openMachine(stored, 'host')
+    const unit = String(machine.read('/etc/systemd/system/piko-agent@pump.service'))
     const { names, privateFiles } = readAgentWithListener({
       argv: ['tcp', 'pump--db', '5432', /--connect\.url=[^\s"]+/.exec(unit)[0]],
       installFlags: section({ name: text({ ifEmpty: 'refused', help: '' }) }),
       env: {},
       cwd: '/',
-      machine: { stat, list, read, realPath: (path) => path },
+      machine,
     })
     expect(names.unit).toBe('piko-agent@pump.service')
     const password = String(privateFiles.get('listener-0.password-file'))
@@ -89,7 +103,7 @@ test.each(StoredState.having('host'))(
       const file = settingsFile(String(yaml).replace(/[^"]*\.password-file/, passwordFile))
       return loadConfig(agentConfig, { file }).listeners
     }
-    const installed = loadListeners(read(/\/etc\/\S+listeners\.yaml/.exec(unit)[0]))
+    const installed = loadListeners(machine.read(/\/etc\/\S+listeners\.yaml/.exec(unit)[0]))
     expect(installed.map(({ protocol }) => protocol)).toEqual(['http', 'tcp', 'network'])
     expect(loadListeners(privateFiles.get('listeners.yaml'))).toEqual([
       ...installed,
@@ -97,3 +111,41 @@ test.each(StoredState.having('host'))(
     ])
   },
 )
+
+describe.each(StoredState.having('device'))('a device that $version updated', (stored) => {
+  const machine = openMachine(stored, 'device')
+  const names = getAgentServiceNames('pump')
+  const slot = getSlots(names, machine).previous
+  const readJson = (path) => JSON.parse(String(machine.read(path)))
+  const status = readJson('/var/lib/piko-update-pump/status.json')
+  const { group, bucket, keys, failure, tries } = status
+
+  test('the updater keeps its keys, its place in a rollout and its failed tries', () => {
+    const settings = readUpdateSettings(slot, machine)
+    expect(settings).toEqual(readJson(join(slot.programDir, 'updates.json')))
+    expect(settings.retired_keys).toEqual(listFingerprints({ keys: stored.read('device/old.pub') }))
+    expect(buildUpdateStatus(names, settings, machine)).toEqual({ group, bucket, keys })
+    expect(readUpdateState(names, settings.version, machine)).toEqual({ failure, tries })
+  })
+
+  test('the signature of its update verifies, and names the keys that it now pins', async () => {
+    const signature = stored.read('device/piko.sig').trim()
+    const manifest = await verifyRelease(
+      { version: stored.version, signatures: [signature] },
+      parseUpdateKeys(stored.read('device/old.pub')),
+      stored.expected.savedAtMs,
+    )
+    const payload = String(Buffer.from(signature.split('.')[1], 'base64url'))
+    expect(manifest).toEqual(JSON.parse(payload.slice(payload.indexOf('{'))))
+    expect(manifest.pin_keys).toBe(readUpdateSettings(slot, machine).keys)
+  })
+
+  test('an agent reports its status file', async () => {
+    const node = await startServer()
+    const url = `--connect.url=http://127.0.0.1:${node.addresses.upstream.port}`
+    startUpdatingAgent('pump', [url], status)
+    await expect
+      .poll(async () => (await new ApiClient(node).get('listAgents')).agents)
+      .toMatchObject([{ update: { group, bucket, keys, failure } }])
+  })
+})
