@@ -18,6 +18,9 @@ const KEY = 'a key of thirty-two bytes or more'
 /** What appears only when a timer has run. The API and the documented metrics have these, too. */
 const AFTER_A_PING = /^(json .*\.rtt_ms |metric .*_rtt_seconds\{)/
 
+/** The data of a `problem.raised` event, which this node emits only on an overloaded machine. */
+const UNDER_LOAD = /^json status events .*\.data\.(code|remedy|since|subject|text) /
+
 const ADMIN_PATHS = [
   '/health',
   '/ready',
@@ -101,7 +104,7 @@ export async function runningFacts(build: Build): Promise<string[]> {
   try {
     await observeCluster(observer, `127.0.0.1:${(service.address() as AddressInfo).port}`)
     await observeLocalCommands(observer, build)
-    return observer.facts.filter((fact) => !AFTER_A_PING.test(fact))
+    return observer.facts.filter((fact) => !AFTER_A_PING.test(fact) && !UNDER_LOAD.test(fact))
   } finally {
     observer.end()
     service.close()
