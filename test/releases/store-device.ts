@@ -77,7 +77,7 @@ async function installAgent(port: number): Promise<Host> {
   const host = new Host('pump')
   host.copy(process.execPath, '/usr/bin/node')
   host.copy(ca.cert, '/etc/piko-ca.pem')
-  host.copy(join(scratch, 'old.pub'), '/root/old.pub')
+  host.copy(join(scratch, 'old.pub'), '/etc/old.pub')
   host.save('/opt/piko', relabelBundle('0.0.1', program))
   host.save('/etc/machine-id', `${'0123456789abcdef'.repeat(2)}\n`)
   onTestFinished(async () => host.powerOff())
@@ -85,7 +85,7 @@ async function installAgent(port: number): Promise<Host> {
   await host.must(`chmod 755 /opt/piko; chmod 644 /etc/piko-ca.pem
     /opt/piko install agent http pump 8080 --connect.url=https://127.0.0.1:${port} \
       --connect.tls.root-cas=/etc/piko-ca.pem \
-      --update-key=old.pub --update-group=canary --update-interval=12h
+      --update-key=/etc/old.pub --update-group=canary --update-interval=12h
     systemctl stop piko-update@pump.timer`)
   return host
 }

@@ -23,7 +23,7 @@ import { settingsFile, startServer } from '../../support/piko/piko.ts'
 import { runPiko } from '../../support/piko/run-piko.ts'
 import { startUpdatingAgent } from '../../support/piko/updating-agent.ts'
 
-/** Commands that read the files of an earlier release's `piko login`, `piko install` and updater. */
+/** Commands that read what an earlier release's `piko login`, installer and updater stored. */
 
 /** Returns a machine whose root is a directory of the stored state. */
 function openMachine(stored: StoredState, root: string) {
