@@ -194,6 +194,45 @@ test('creation stores the cutoff for a tenant that was deleted without one', asy
   expect(await request(node, ordinary)).toBe(401)
 })
 
+test("a restore neither gives a deleted tenant's records to its successor, nor lifts a cutoff", async () => {
+  const flags = [...FLAGS, `--state-dir=${makeStateDir()}`]
+  const node = await startMember('n1', flags)
+  const api = apiOf(node)
+  await createAcme(node)
+  await api.get('deleteTenant', ACME)
+  await createAcme(node, { limits: { endpoints: 7 } })
+  await api.get('createJoinKey', { body: { tenant: 'acme', names: 'old-*' } })
+  await api.get('createService', {
+    ...OF_ACME,
+    body: { id: 'db', via: 'site', target: 'db:5432', protocol: 'tcp' },
+  })
+  const { ordinary } = await issueTokens()
+  const { records } = await api.get('exportRecords', { body: {} })
+  await api.get('deleteTenant', ACME)
+  await createAcme(node)
+
+  const result = await api.get('importRecords', { body: { records, overwrite: true } })
+  expect(result).toMatchObject({ restored: 0, deleted_since: 3, changed_since: 2 })
+  await node.stop()
+  const restarted = await startMember('n1', flags)
+  expect(await request(restarted, ordinary)).toBe(401)
+  expect((await apiOf(restarted).get('getTenant', ACME)).limits.endpoints).toBe(0)
+})
+
+test("the offline event of a deleted tenant's endpoint is hidden, though it comes later", async () => {
+  const node = await startMember('n1', [...FLAGS, '--events.settle=3s'])
+  const listTypes = async (search) =>
+    (await apiOf(node).get('listEvents', search)).events.map(({ type }) => type)
+  await createAcme(node)
+  const listener = await serveAcme(node, (await issueTokens()).ordinary, 'old')
+  await expect.poll(listTypes).toContain('endpoint.online')
+  await listener.shutdown()
+  await apiOf(node).get('deleteTenant', ACME)
+  await createAcme(node)
+  await expect.poll(listTypes).toContain('endpoint.offline')
+  expect(await listTypes(OF_ACME)).toEqual([])
+})
+
 test("a new tenant has none of a deleted tenant's history, whose usage stays available", async () => {
   const node = await startMember('n1', [...FLAGS, '--events.settle=0s'])
   const api = apiOf(node)

@@ -209,6 +209,13 @@ export class RecordStore {
     return this.replica.kinds.get(kind)?.kind.hasPrivateKeys === true
   }
 
+  /** Returns the tenant that a record describes or belongs to, or '' if there is none. */
+  getTenantId({ kind: name, key, value }: SharedRecord): string {
+    const kind = this.replica.kinds.get(name)?.kind
+    if (kind?.describesTenant === true) return key
+    return (value && kind?.getTenantId?.(key, value)) ?? ''
+  }
+
   /** Calls `subscriber` with each new version of a record, including tombstones. */
   subscribe(subscriber: RecordSubscriber): void {
     this.replica.subscribe(subscriber)
@@ -386,11 +393,18 @@ export class RecordStore {
     if (shouldOverwrite) await this.beginCompareAndSet(LEASE, 'restore')
     const { set, kinds } = this.replica
     const getLimit = (kind: string) => kinds.get(kind)?.kind.budget ?? Number.POSITIVE_INFINITY
+    const isIrreversible = (kind: string) => kinds.get(kind)?.kind.isIrreversible === true
     // Report the skip counts from the first attempt. On a retry, the records that were already
     // written would be counted as unchanged.
     let firstPlan: RestorePlan | undefined
     const result = await this.write(() => {
-      const target = { set, nodeId: this.options.nodeId, nowMs: this.nowMs, getLimit }
+      const target = {
+        set,
+        nodeId: this.options.nodeId,
+        nowMs: this.nowMs,
+        getLimit,
+        isIrreversible,
+      }
       this.replica.expire()
       const plan = planRestore(backup, shouldOverwrite, target)
       firstPlan ??= plan

@@ -77,22 +77,26 @@ class Backup {
     shouldOverwrite: boolean,
   ): Promise<ImportedDocument | ApiError> {
     if (!this.hasJoined) return new ApiError('unavailable', STARTING_MESSAGE)
-    const { records: store } = this.node
+    const { records: store, tenants } = this.node
     // Cap each record's version counter at the current Unix time in ms. Later writes increment the
     // highest counter, so a huge counter in a backup file could otherwise cause an overflow.
     const records = this.parseRecords(rawRecords, Date.now())
     if (records instanceof ApiError) return records
+    // A deleted tenant's devices and services would receive the traffic of its successor.
+    const currentRecords = records.filter(
+      (record) => record.counter >= tenants.deleted.getReusedAtMs(store.getTenantId(record)),
+    )
     const {
       records: restoredRecords,
       skipped,
       ...writeResult
-    } = await store.restore(records, shouldOverwrite)
+    } = await store.restore(currentRecords, shouldOverwrite)
     const knownKinds = new Set(store.getStats().kinds.map(({ kind }) => kind))
     return {
       restored: restoredRecords.length,
       unchanged: skipped.unchanged,
       changed_since: skipped.changed,
-      deleted_since: skipped.deleted,
+      deleted_since: skipped.deleted + records.length - currentRecords.length,
       expired: skipped.expired,
       unknown_kinds: [...new Set(records.map(({ kind }) => kind))].filter(
         (kind) => !knownKinds.has(kind),

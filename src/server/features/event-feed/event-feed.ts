@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto'
 import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
 import { shapeValidator } from '../../../std/shape.ts'
 import { CertificateMonitor } from '../../certificates/certificate-monitor.ts'
+import type { PikoEvent } from '../../events/event.ts'
 import { waitForEventFlush } from '../../events/last-events.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
 import { SavedState } from '../saved-state.ts'
@@ -53,9 +54,13 @@ export const eventFeed = definePrimaryFeature({
     const savedEvents = new SavedOnlineEvents({ config, events: bus, logger }, () =>
       clusterEvents.getOnlineEvents(),
     )
+    // An endpoint is reported as offline some time after it has lost its tunnels.
+    const isOfEarlierTenant = ({ type, timeMs, tenantId }: PikoEvent): boolean =>
+      timeMs - (type === 'endpoint.offline' ? config.events.settleMs : 0) <
+      tenants.deleted.getReusedAtMs(tenantId)
     let timer: NodeJS.Timeout | undefined
     return {
-      view: new EventView(bus, log, tenants.deleted),
+      view: new EventView(bus, log, isOfEarlierTenant),
       handlers: [...peerLists.handlers, clusterEvents.handler],
       isEventDurable: ({ type }) =>
         !type.startsWith('endpoint.') ||

@@ -2,7 +2,6 @@ import type { EventSearch, EventStreamStart } from './event-operations.ts'
 import type { EventStream } from '../../admin/api/event-stream.ts'
 import type { EventBus } from '../../events/event-bus.ts'
 import { matchesFilter } from '../../events/event-filter.ts'
-import type { DeletedTenants } from '../../tenants/deleted-tenants.ts'
 import type { EventLog } from './event-log.ts'
 import { toEventDocument, type EventDocument, type PikoEvent } from '../../events/event.ts'
 
@@ -10,12 +9,13 @@ import { toEventDocument, type EventDocument, type PikoEvent } from '../../event
 export class EventView {
   private readonly bus: EventBus
   private readonly log: EventLog
-  private readonly deletedTenants: DeletedTenants
+  /** Whether an event is about a deleted tenant whose ID has been reused. */
+  private readonly isOfEarlierTenant: (event: PikoEvent) => boolean
 
-  constructor(bus: EventBus, log: EventLog, deletedTenants: DeletedTenants) {
+  constructor(bus: EventBus, log: EventLog, isOfEarlierTenant: (event: PikoEvent) => boolean) {
     this.bus = bus
     this.log = log
-    this.deletedTenants = deletedTenants
+    this.isOfEarlierTenant = isOfEarlierTenant
   }
 
   recent(search: EventSearch, limit: number): readonly EventDocument[] {
@@ -53,7 +53,7 @@ export class EventView {
   }
 
   private matches(event: PikoEvent, { types, tenant, subject }: EventSearch): boolean {
-    if (tenant && event.timeMs < this.deletedTenants.getReusedAtMs(tenant)) return false
+    if (tenant && this.isOfEarlierTenant(event)) return false
     const tenants = tenant === undefined ? [] : [tenant]
     const matchesSubject = subject === undefined || subject === event.subject
     return matchesSubject && matchesFilter(event, { events: types, tenants })

@@ -21,6 +21,7 @@ const TENANT_DELETION = defineRecordKind({
   parse: shapeValidator({ atMs: 'integer', tombstone: 'integer', fileRules: 'list' }),
   budget: 250_000,
   revokesAccess: true,
+  isIrreversible: true,
 })
 
 /**
@@ -32,6 +33,7 @@ const TENANT_REUSE = defineRecordKind({
   auditedFields: ['atMs'],
   parse: shapeValidator({ atMs: 'integer' }),
   budget: TENANT_DELETION.budget,
+  isIrreversible: true,
 })
 
 /** The resolution of a token's `iat` claim. */

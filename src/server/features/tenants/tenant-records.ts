@@ -51,6 +51,7 @@ const TENANT = defineRecordKind({
   ],
   parse: shapeValidator({ sinceMs: 'integer?', settings: 'object?', incarnation: 'text?' }),
   budget: 100_000,
+  describesTenant: true,
 })
 
 type TenantValue = NonNullable<ReturnType<typeof TENANT.parse>>

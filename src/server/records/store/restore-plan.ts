@@ -18,6 +18,7 @@ interface RestoreTarget {
   readonly nodeId: string
   readonly nowMs: number
   readonly getLimit: (kind: string) => number
+  readonly isIrreversible: (kind: string) => boolean
 }
 
 /**
@@ -42,7 +43,7 @@ export function planRestore(
     const outcome = planRecord(
       record,
       plannedRecord ?? set.latest(kind, key),
-      shouldOverwrite,
+      shouldOverwrite && !target.isIrreversible(kind),
       target,
     )
     if (typeof outcome === 'string') {
