@@ -1,63 +1,54 @@
 /** Enforces the layers in ARCHITECTURE.md: imports only point downwards and form no cycles. */
 
-const CORES = 'yamux|resume|gossip|consensus|cluster|http|http1|http2|protocol|first-bytes'
+const CORES = [
+  'yamux',
+  'resume',
+  'gossip',
+  'consensus',
+  'routing-table',
+  'http',
+  'http1',
+  'http2',
+  'protocol',
+  'first-bytes',
+]
 const BASE_CORES = { http1: 'http', http2: 'http', resume: 'yamux' }
-const SHELL = 'files|net|mux|websocket|config|log|metrics|auth|tracing|workers'
 
-/** Directory lists, lowest layer first. A directory must not import a later one in its list. */
+const under = (parent, names) => names.split(' ').map((name) => `${parent}/${name}`)
+
+/**
+ * Directory lists, lowest layer first. A directory must not import a later one in its list. `a/*`
+ * stands for the files in `a`, without its subdirectories.
+ */
 const STACKS = [
-  ['http1/head', 'http1/body'],
-  ['http2/hpack', 'http2/frame', 'http2/stream'],
-  [
-    'net/loop',
-    'net/socket',
-    'net/tls',
-    'net/limits',
-    'net/http',
-    'net/edge',
-    'net/pool',
-    'net/outbound',
-  ],
-  ['net', 'mux', 'websocket'],
-  ['sdk/connect', 'sdk/tunnels', 'sdk/admin'],
-  ['config/schema', 'config/describe', 'config/diagnostics', 'config/read', 'config/reload'],
-  [
-    'server/upstreams',
-    'server/tenants',
-    'server/events',
-    'server/problems',
-    'server/rpc',
-    'server/relay',
-    'server/database',
-    'server/records',
-    'server/certificates',
-    'server/membership',
-    'server/limits',
-    'server/edge',
-    'server/balancing',
-    'server/hosts',
-    'server/access',
-    'server/routing',
-    'server/exchange',
-    'server/tunnels',
-    'server/proxy',
-    'server/workers',
-    'server/admin',
-    'server/features',
-  ],
+  under('core/http1', 'head body'),
+  under('core/http2', 'hpack frame stream'),
+  under('io/net', 'loop socket tls limits http edge pool outbound'),
+  under('io', 'net mux websocket'),
+  under('io/config', 'schema describe diagnostics read reload'),
+  under('sdk', 'connect tunnels admin'),
+  under('server', 'base cluster state ingress tunnels proxy node/workers admin features'),
+  under('server/base', 'upstreams tenants events problems'),
+  under('server/cluster', 'rpc relay membership'),
+  under('server/state', 'database records'),
+  under('server/ingress', 'certificates limits edge balancing hosts access'),
+  under('server/proxy', 'routing exchange *'),
+  under('server', 'state ingress/certificates cluster/membership'),
+  under('server', 'proxy/routing proxy/exchange tunnels'),
 ]
 
 /**
  * Directories whose top-level files and `node/` subdirectory wire the other subdirectories
  * together. Those subdirectories must not import the wiring code.
  */
-const COMPOSED = ['http1', 'sdk', 'server']
+const COMPOSED = ['core/http1', 'sdk', 'server']
 
 const TESTS = '\\.test\\.ts$'
 
 const forbid = (name, comment, from, to) => ({ name, comment, severity: 'error', from, to })
-const inside = (folders) => `^src/(${folders})/`
-const above = (stack, folder) => stack.slice(stack.indexOf(folder) + 1).join('|')
+const inside = (...folders) =>
+  folders.map((folder) => `^src/${folder}/`.replace(/\*\/$/, () => '[^/]+$'))
+const above = (stack, folder) => stack.slice(stack.indexOf(folder) + 1)
 
 module.exports = {
   forbidden: [
@@ -72,7 +63,7 @@ module.exports = {
     forbid(
       'pure-cores',
       'std and the sans-I/O cores must not import npm packages or node:* modules.',
-      { path: inside(`std|${CORES}`), pathNot: TESTS },
+      { path: inside('std', 'core'), pathNot: TESTS },
       { pathNot: '^src/' },
     ),
     forbid(
@@ -83,12 +74,12 @@ module.exports = {
         path: '^src/(?!std/)',
       },
     ),
-    ...CORES.split('|').map((core) =>
+    ...CORES.map((core) =>
       forbid(
         `core-${core}`,
         'A sans-I/O core may only import std, itself and the core that it builds on.',
-        { path: inside(core) },
-        { path: `^src/(?!std/|${core}/|${BASE_CORES[core] ?? core}/)` },
+        { path: inside(`core/${core}`) },
+        { path: `^src/(?!std/|core/${core}/|core/${BASE_CORES[core] ?? core}/)` },
       ),
     ),
     ...STACKS.flatMap((stack) =>
@@ -96,48 +87,48 @@ module.exports = {
         .slice(0, -1)
         .map((folder) =>
           forbid(
-            `below-${folder.replace('/', '-')}`,
-            `${folder} must not import ${above(stack, folder).replaceAll('|', ', ')}.`,
+            `below-${folder.replaceAll('/', '-')}`,
+            `${folder} must not import ${above(stack, folder).join(', ')}.`,
             { path: inside(folder), pathNot: TESTS },
-            { path: inside(above(stack, folder)) },
+            { path: inside(...above(stack, folder)) },
           ),
         ),
     ),
     forbid(
       'shell-layer',
       'The I/O layer must not import the SDK, the server or the command-line programs.',
-      { path: inside(SHELL) },
-      { path: inside('sdk|server|agent|forward|bench|cli') },
+      { path: inside('io') },
+      { path: '^src/(?!io/|core/|std/)[^/]+/' },
     ),
     forbid(
       'settings-know-no-log',
       'Settings are loaded before logging starts, so config must not import runtime modules.',
-      { path: inside('config'), pathNot: TESTS },
-      { path: inside('log|net|metrics|auth|tracing') },
+      { path: inside('io/config'), pathNot: TESTS },
+      { path: inside(...under('io', 'log net metrics auth tracing')) },
     ),
     forbid(
       'sdk-is-light',
       'Importing the SDK must not load server code or the configuration library.',
       { path: inside('sdk') },
-      { path: '^src/(?!sdk/|files/|net/|mux/|websocket/|yamux/|resume/|protocol/|std/)' },
+      { path: '^src/(?!sdk/|io/(files|net|mux|websocket)/|core/(yamux|resume|protocol)/|std/)' },
     ),
     forbid(
       'sdk-without-http2',
       'The SDK must not load the HTTP/2 core, even indirectly through `net`.',
       { path: inside('sdk'), pathNot: TESTS },
-      { path: '^src/http2/connection\\.ts$', reachable: true },
+      { path: '^src/core/http2/connection\\.ts$', reachable: true },
     ),
     forbid(
       'server-is-alone',
       'The server must not import its clients.',
       { path: inside('server') },
-      { path: inside('sdk|agent|forward|bench|cli') },
+      { path: inside('sdk', 'agent', 'forward', 'bench', 'cli') },
     ),
     forbid(
       'programs-below-cli',
       'Programs built on the SDK must not import the server or the CLI.',
-      { path: inside('agent|forward|bench') },
-      { path: inside('server|cli') },
+      { path: inside('agent', 'forward', 'bench') },
+      { path: inside('server', 'cli') },
     ),
     forbid(
       'features-are-listed',
@@ -162,34 +153,40 @@ module.exports = {
       'A feature may use node services, but must not import other features or the node wiring.',
       { path: '^src/server/features/([^/]+)/', pathNot: TESTS },
       {
-        path: '^src/server/(features/[^/]+/|node/|server\\.ts|worker\\.ts)',
+        path: '^src/server/(features/[^/]+/|node/|server\\.ts)',
         pathNot: '^src/server/features/$1/',
       },
     ),
     ...COMPOSED.map((folder) =>
       forbid(
-        `${folder}-composes`,
+        `${folder.replace('/', '-')}-composes`,
         `Subdirectories of ${folder} must not import the code that wires them together.`,
         { path: `^src/${folder}/(?!node/|features/)[^/]+/`, pathNot: TESTS },
         { path: `^src/${folder}/(node/|[^/]+\\.ts$)` },
       ),
     ),
     forbid(
+      'workers-are-wired',
+      'The worker pool must not import the code that wires a node together.',
+      { path: inside('server/node/workers'), pathNot: TESTS },
+      { path: inside('server/*', 'server/node/*') },
+    ),
+    forbid(
       'own-http2',
-      'Use src/http2. Only the bridge to HTTP/2 servers in SDK programs may import node:http2.',
-      { path: '^src/', pathNot: [TESTS, '^src/net/pool/http2-(bridge|response-body)\\.ts$'] },
+      'Use core/http2. Only the bridge to HTTP/2 servers in SDK programs may import node:http2.',
+      { path: '^src/', pathNot: [TESTS, '^src/io/net/pool/http2-(bridge|response-body)\\.ts$'] },
       { path: '^(node:)?http2$', dependencyTypes: ['core'] },
     ),
     forbid(
       'yaml-in-config',
       'Only config and the CLI may import the YAML library.',
-      { pathNot: '^src/(config|cli)/' },
+      { pathNot: '^src/(io/config|cli)/' },
       { path: 'node_modules/yaml/' },
     ),
     forbid(
       'opentelemetry-in-tracing',
       'Only otlp-exporter.ts may import OpenTelemetry. It is loaded only when tracing is enabled.',
-      { path: '^src/', pathNot: '^src/tracing/otlp-exporter\\.ts$' },
+      { path: '^src/', pathNot: '^src/io/tracing/otlp-exporter\\.ts$' },
       { path: 'node_modules/@opentelemetry/' },
     ),
     forbid(

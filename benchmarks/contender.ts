@@ -1,6 +1,6 @@
 import { resolve } from 'node:path'
-import { unreachable } from '../src/std/assert.ts'
-import { CLUSTER_SECRET_FLAG, type TlsSetup } from '../test/support/tls/tls-setup.ts'
+import { unreachable } from '#std/assert.ts'
+import { CLUSTER_SECRET_FLAG, type TlsSetup } from '#test/support/tls/tls-setup.ts'
 import type { AllocationMeter } from './allocation-meter.ts'
 import { BenchError } from './bench-error.ts'
 import { CORE } from './cores.ts'

@@ -1,4 +1,4 @@
-import { makeSigningKey, secondsFromNow, signToken } from '../test/support/auth/token-keys.ts'
+import { makeSigningKey, secondsFromNow, signToken } from '#test/support/auth/token-keys.ts'
 
 const TOKEN_LIFETIME_SECONDS = 24 * 60 * 60
 

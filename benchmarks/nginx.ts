@@ -1,6 +1,6 @@
 import { mkdirSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { CertificateFiles } from '../test/support/tls/certificates.ts'
+import type { CertificateFiles } from '#test/support/tls/certificates.ts'
 import { RESPONSE_SIZES, STREAM_BYTES } from './cells.ts'
 import type { Cores, ProcessGroup, RunningProcess } from './process-group.ts'
 

@@ -1,5 +1,5 @@
 import { resolve } from 'node:path'
-import type { TlsSetup } from '../test/support/tls/tls-setup.ts'
+import type { TlsSetup } from '#test/support/tls/tls-setup.ts'
 import { freePorts } from './free-ports.ts'
 import { splitCommandLine } from './options.ts'
 import type { BenchOptions, PeerCommands } from './options.ts'

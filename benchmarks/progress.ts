@@ -1,4 +1,4 @@
-import { formatDuration } from '../src/std/duration.ts'
+import { formatDuration } from '#std/duration.ts'
 
 const CLEAR_LINE = '\r\u001B[2K'
 

@@ -1,4 +1,4 @@
-import { TlsSetup } from '../test/support/tls/tls-setup.ts'
+import { TlsSetup } from '#test/support/tls/tls-setup.ts'
 import { AllocationMeter } from './allocation-meter.ts'
 import { waitForHttpOk } from './readiness.ts'
 import { hasTls, PRODUCTION_CELL } from './cells.ts'

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { describeError } from '../src/std/errors.ts'
+import { describeError } from '#std/errors.ts'
 import { CORE } from './cores.ts'
 import type { StreamCell } from './cells.ts'
 import type { Contender } from './contender.ts'

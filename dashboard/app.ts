@@ -1,7 +1,7 @@
 import { signal } from '@preact/signals'
 import { createContext } from 'preact'
 import { useContext, useEffect } from 'preact/hooks'
-import type { SignInDocument } from '../src/server/admin/admin-login.ts'
+import type { SignInDocument } from '#server/admin/admin-login.ts'
 import type { ApiClient, ApiFailure } from './api/api-client.ts'
 import { LiveDocuments } from './api/live-document.ts'
 import type { FormOperation } from './forms/form-operation.ts'

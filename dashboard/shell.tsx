@@ -1,6 +1,6 @@
 import type { ComponentType, JSX } from 'preact'
 import { useEffect } from 'preact/hooks'
-import type { ClusterDocument } from '../src/server/features/nodes/cluster-operations.ts'
+import type { ClusterDocument } from '#server/features/nodes/cluster-operations.ts'
 import { CanWriteContext, useApp, useDocument, type DocumentState } from './app.ts'
 import { FormHost } from './forms/form-button.tsx'
 import { AccessPage } from './pages/access-page.tsx'

@@ -1,6 +1,6 @@
 import type { JSX, TargetedSubmitEvent } from 'preact'
 import { useEffect } from 'preact/hooks'
-import type { LoginDocument } from '../src/server/admin/admin-login.ts'
+import type { LoginDocument } from '#server/admin/admin-login.ts'
 import { useApp, useDocument } from './app.ts'
 import { toSentence } from './parts/state.tsx'
 

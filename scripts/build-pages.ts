@@ -4,7 +4,7 @@ import { basename, extname } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { build } from 'esbuild'
 import type { BuiltPages, PageFiles } from '../src/built-pages.ts'
-import type { StaticFile } from '../src/net/http/static-pages.ts'
+import type { StaticFile } from '#io/net/http/static-pages.ts'
 
 const CONTENT_TYPES: Readonly<Record<string, string>> = {
   '.html': 'text/html; charset=utf-8',

@@ -1,6 +1,6 @@
 import { basename } from 'node:path'
 import type { Metafile, OutputFile } from 'esbuild'
-import { assert } from '../src/std/assert.ts'
+import { assert } from '#std/assert.ts'
 import { keepClosuresYoung } from './young-closures.ts'
 
 const SHEBANG = '#!/usr/bin/env node'

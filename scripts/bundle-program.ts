@@ -2,7 +2,7 @@ import { chmodSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync 
 import { join } from 'node:path'
 import { build, type Plugin, transformSync } from 'esbuild'
 import type { BuiltPages } from '../src/built-pages.ts'
-import { VERSION } from '../src/std/version.ts'
+import { VERSION } from '#std/version.ts'
 import { getBuildCommit } from './build-commit.ts'
 import { buildPages } from './build-pages.ts'
 import { joinChunks } from './bundle-chunks.ts'

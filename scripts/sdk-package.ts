@@ -1,4 +1,5 @@
 import { copyFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { build, type Plugin } from 'esbuild'
 import { rollup } from 'rollup'
 import { dts } from 'rollup-plugin-dts'
@@ -15,6 +16,12 @@ const OUT_DIR = 'dist/piko-client'
  * errors from either entry point.
  */
 const ERRORS_MODULE = 'src/sdk/connect/piko-error.ts'
+
+/** Resolves the `imports` of package.json, which the types bundler would take for packages. */
+const SUBPATH_IMPORTS = {
+  name: 'subpath imports',
+  resolveId: (id: string) => (id.startsWith('#') ? resolve('src', id.slice(1)) : undefined),
+}
 
 rmSync(OUT_DIR, { recursive: true, force: true })
 for (const [format, extension] of [
@@ -47,7 +54,7 @@ for (const [name, input] of Object.entries(ENTRY_POINTS)) {
   const typesBundle = await rollup({
     input,
     external: /^node:/,
-    plugins: [dts({ compilerOptions: { stripInternal: true } })],
+    plugins: [SUBPATH_IMPORTS, dts({ compilerOptions: { stripInternal: true } })],
   })
   for (const extension of ['d.ts', 'd.cts'])
     await typesBundle.write({ file: `${OUT_DIR}/${name}.${extension}` })

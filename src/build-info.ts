@@ -1,4 +1,4 @@
-import { VERSION } from './std/version.ts'
+import { VERSION } from '#std/version.ts'
 
 /** Identifies this build of Piko. */
 export interface BuildInfo {

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs'
-import type { StaticFile } from './net/http/static-pages.ts'
+import type { StaticFile } from '#io/net/http/static-pages.ts'
 
 /**
  * The files of a web UI, keyed by file name, as produced by scripts/build-pages.ts. `index.html` is

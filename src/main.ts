@@ -28,7 +28,7 @@ async function main(): Promise<number> {
     return (await import('./agent/network/resolver-process.ts')).runResolver()
   }
   const { run } = await import('./cli/run.ts')
-  const { shouldUseColor } = await import('./log/terminal.ts')
+  const { shouldUseColor } = await import('./io/log/terminal.ts')
   const { StandardStreams } = await import('./cli/standard-streams.ts')
   const { env, stdout, stderr } = process
   const streams = new StandardStreams({ stdout, stderr })

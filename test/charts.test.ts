@@ -4,9 +4,9 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
 import { CHARTS, generateChartFiles } from '../scripts/docs/chart-files.ts'
-import { getSecretNames } from '../src/config/read/known-keys.ts'
-import { loadConfig } from '../src/config/read/load-config.ts'
-import { serverConfig } from '../src/server/settings.ts'
+import { getSecretNames } from '#io/config/read/known-keys.ts'
+import { loadConfig } from '#io/config/read/load-config.ts'
+import { serverConfig } from '#server/settings.ts'
 
 /** The Helm charts, as far as helm is not needed; `make test-deploy` renders them. */
 

@@ -1,8 +1,8 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { DENIALS } from '../src/auth/denial.ts'
-import { ERROR_REPLIES } from '../src/net/http/local-reply.ts'
+import { DENIALS } from '#io/auth/denial.ts'
+import { ERROR_REPLIES } from '#io/net/http/local-reply.ts'
 
 /** The list of errors in the documents, compared with the program in both directions. */
 
@@ -14,9 +14,15 @@ const listed = Array.from(page.matchAll(/^\| (?:\d{3} )?`(.+?)` \|/gm)).flatMap(
 )
 
 /** The folders whose errors reach clients and agents. Those of the API are in its reference. */
-const PORT_FOLDERS = ['balancing', 'edge', 'exchange', 'limits', 'proxy', 'routing', 'tunnels']
+const PORT_FOLDERS = ['ingress/balancing', 'ingress/edge', 'ingress/limits', 'proxy', 'tunnels']
   .map((folder) => `src/server/${folder}`)
-  .concat('src/server/access', 'src/http', 'src/http1', 'src/net/edge', 'src/websocket')
+  .concat(
+    'src/server/ingress/access',
+    'src/core/http',
+    'src/core/http1',
+    'src/io/net/edge',
+    'src/io/websocket',
+  )
 
 function sourceOf(folders: readonly string[]): string {
   return execFileSync('git', ['ls-files', ...folders], { encoding: 'utf8' })

@@ -11,20 +11,20 @@ import {
   agentHttpConfig,
   agentNetworkConfig,
   agentTcpConfig,
-} from '../src/agent/settings.ts'
+} from '#agent/settings.ts'
 import {
   forwardConfig,
   forwardSocksConfig,
   forwardStdioConfig,
   forwardTcpConfig,
-} from '../src/forward/settings.ts'
-import { parseFlags } from '../src/config/read/flags.ts'
-import { configFlags, loadConfig } from '../src/config/read/load-config.ts'
-import { walkLeaves } from '../src/config/schema/section.ts'
-import type { Section } from '../src/config/schema/section.ts'
-import { loadAllCommands } from '../src/cli/commands.ts'
-import { findCommand } from '../src/cli/find-command.ts'
-import { serverConfig } from '../src/server/settings.ts'
+} from '#forward/settings.ts'
+import { parseFlags } from '#io/config/read/flags.ts'
+import { configFlags, loadConfig } from '#io/config/read/load-config.ts'
+import { walkLeaves } from '#io/config/schema/section.ts'
+import type { Section } from '#io/config/schema/section.ts'
+import { loadAllCommands } from '#cli/commands.ts'
+import { findCommand } from '#cli/find-command.ts'
+import { serverConfig } from '#server/settings.ts'
 import { ADDED_SETTINGS, pagesUnder } from './guides/page-steps.ts'
 import { releases } from './releases/releases.ts'
 
@@ -211,7 +211,7 @@ test('config file examples in the docs are valid', () => {
 test('metrics.md lists exactly the metrics that the code registers', () => {
   const code = sources.map((path) => readFileSync(path, 'utf8')).join('\n')
   const carried = ['request', 'connection'].flatMap((what) => {
-    const family = readFileSync(`src/metrics/${what}-metrics.ts`, 'utf8')
+    const family = readFileSync(`src/io/metrics/${what}-metrics.ts`, 'utf8')
     const suffixes = Array.from(family.matchAll(/`\$\{prefix\}(_\w+)`/g), ([, name = '']) => name)
     const made = new RegExp(`new ${what}Metrics\\(\\s*[\\w.]+,\\s*'(\\w+)'`, 'gi')
     const prefixes = Array.from(code.matchAll(made), ([, prefix = '']) => prefix)

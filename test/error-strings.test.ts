@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { DENIALS } from '../src/auth/denial.ts'
-import { ERROR_REPLIES } from '../src/net/http/local-reply.ts'
-import { GOSSIP_PORT_RESPONSE, wrongPortResponse } from '../src/net/http/port-routes.ts'
-import { identifyError, readServerError } from '../src/protocol/error-strings.ts'
+import { DENIALS } from '#io/auth/denial.ts'
+import { ERROR_REPLIES } from '#io/net/http/local-reply.ts'
+import { GOSSIP_PORT_RESPONSE, wrongPortResponse } from '#io/net/http/port-routes.ts'
+import { identifyError, readServerError } from '#core/protocol/error-strings.ts'
 
 test.each([
   [DENIALS['missing-authorization'], 'missing-authorization'],

@@ -1,8 +1,8 @@
 import { deflateSync, gzipSync } from 'node:zlib'
 import { expect, test } from 'vitest'
-import { BodyCopy } from '../src/agent/inspector/body-copy.ts'
-import { toBodyDocument } from '../src/agent/inspector/body-document.ts'
-import { BodyExcerpt } from '../src/server/features/inspector/capture-recorder.ts'
+import { BodyCopy } from '#agent/inspector/body-copy.ts'
+import { toBodyDocument } from '#agent/inspector/body-document.ts'
+import { BodyExcerpt } from '#server/features/inspector/capture-recorder.ts'
 
 /** Returns how the agent's inspector and the server's captures show the same complete body. */
 async function show(content: string | Buffer, ...codings: string[]) {

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
-import { basename, dirname, join, normalize } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { expect, test } from 'vitest'
 
 /**
@@ -54,8 +54,9 @@ test('file names are kebab-case and not generic (utils, helpers, types)', () => 
 test('every source file is an entry point or is imported by another file', () => {
   const reached = new Set(['src/main.ts', 'src/sdk/index.ts'])
   for (const [path, source] of sources) {
-    for (const match of source.matchAll(/(?:from|import)\s*\(?\s*'(\.[^']+)'/g)) {
-      reached.add(normalize(join(dirname(path), match[1] as string)))
+    for (const match of source.matchAll(/(?:from|import)\s*\(?\s*'([.#][^']+)'/g)) {
+      const target = match[1] as string
+      reached.add(target.startsWith('#') ? `src/${target.slice(1)}` : join(dirname(path), target))
     }
   }
   const dead = typescript.filter((path) => path.startsWith('src/') && !isTest(path))
@@ -63,29 +64,16 @@ test('every source file is an entry point or is imported by another file', () =>
 })
 
 test('every path pattern in the dependency-cruiser rules matches an existing file', async () => {
-  const path = '../.dependency-cruiser.cjs'
-  const { default: rules } = (await import(path)) as { default: { forbidden: LayerRule[] } }
+  const { default: rules } = await import('../.dependency-cruiser.cjs')
   const missing = rules.forbidden.flatMap(({ name, from, to }) =>
     [from.path, to.path]
-      .flatMap((pattern = '') => alternatives(pattern))
+      .flat()
+      .filter((pattern) => pattern?.startsWith('^src/') && !pattern.includes('$1'))
       .filter((pattern) => !typescript.some((file) => new RegExp(pattern).test(file)))
       .map((pattern) => `${name}: ${pattern}`),
   )
   expect(missing).toEqual([])
 })
-
-/** Each of `^src/(a|b)/` by itself. */
-function alternatives(pattern: string): string[] {
-  if (!pattern.startsWith('^src/')) return []
-  const folders = /^\^src\/\(([\w/|]+)\)\/$/.exec(pattern)?.[1]?.split('|')
-  return folders?.map((folder) => `^src/${folder}/`) ?? [pattern]
-}
-
-interface LayerRule {
-  readonly name: string
-  readonly from: { readonly path?: string }
-  readonly to: { readonly path?: string }
-}
 
 const BANNED: readonly (readonly [RegExp, string])[] = [
   [/\b(TODO|FIXME|XXX|HACK)\b/, 'open an issue instead'],
@@ -102,7 +90,7 @@ test.each(BANNED)('the source never contains the banned pattern %s: %s', (patter
   expect(placesOf(pattern)).toEqual([])
 })
 
-test('only src/protocol/error-strings.ts searches the text of an error for words', () => {
+test('only src/core/protocol/error-strings.ts searches the text of an error for words', () => {
   const search =
     /\b(?:message|error|reason)\.(?:includes|startsWith|endsWith|split)\(['`][^'`]*\w \w/
   const isSource = (path) => /^(src|dashboard)\//.test(path) && !isTest(path)

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import { TlsSetup } from '../../test/support/tls/tls-setup.ts'
+import { TlsSetup } from '#test/support/tls/tls-setup.ts'
 import { BenchError } from '../bench-error.ts'
 import { CORE } from '../cores.ts'
 import { createCredentials } from '../credentials.ts'

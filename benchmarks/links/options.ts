@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { Build } from '../../test/releases/build.ts'
+import { Build } from '#test/releases/build.ts'
 import { BenchError } from '../bench-error.ts'
 import { parseCount } from '../options.ts'
 import { ROWS } from './rows.ts'

@@ -1,4 +1,4 @@
-import { toError } from '../../src/std/errors.ts'
+import { toError } from '#std/errors.ts'
 import { measureDeadLink, measureNewAddress, measureOutage } from './interruptions.ts'
 import { measureReaders, measureTransfers } from './loads.ts'
 import { Path } from './path.ts'

@@ -1,7 +1,7 @@
-import { FrameBatch } from '../../src/mux/frame-batch.ts'
-import { SlabPool } from '../../src/mux/slab-pool.ts'
-import type { Transport } from '../../src/mux/transport.ts'
-import { Flag } from '../../src/yamux/frame.ts'
+import { FrameBatch } from '#io/mux/frame-batch.ts'
+import { SlabPool } from '#io/mux/slab-pool.ts'
+import type { Transport } from '#io/mux/transport.ts'
+import { Flag } from '#core/yamux/frame.ts'
 import type { Benchmark } from './benchmark.ts'
 
 /** A transport that counts and discards all bytes, without backpressure. */

@@ -1,5 +1,5 @@
-import { FrameDecoder } from '../../src/yamux/decoder.ts'
-import { Flag, FrameType, HEADER_BYTES, writeHeader } from '../../src/yamux/frame.ts'
+import { FrameDecoder } from '#core/yamux/decoder.ts'
+import { Flag, FrameType, HEADER_BYTES, writeHeader } from '#core/yamux/frame.ts'
 import type { Benchmark } from './benchmark.ts'
 
 /** Frames per chunk, as if 32 connections each wrote a frame in the same event-loop iteration. */

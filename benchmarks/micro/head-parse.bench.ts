@@ -1,8 +1,8 @@
-import { formatRequestHead } from '../../src/http1/head/head-writer.ts'
-import { parseRequestHead, parseResponseHead } from '../../src/http1/head/head-parser.ts'
-import { HeadReader } from '../../src/http1/head/head-reader.ts'
-import { HttpViolation } from '../../src/http1/head/violation.ts'
-import { decodeLatin1 } from '../../src/net/http/latin1.ts'
+import { formatRequestHead } from '#core/http1/head/head-writer.ts'
+import { parseRequestHead, parseResponseHead } from '#core/http1/head/head-parser.ts'
+import { HeadReader } from '#core/http1/head/head-reader.ts'
+import { HttpViolation } from '#core/http1/head/violation.ts'
+import { decodeLatin1 } from '#io/net/http/latin1.ts'
 import type { Benchmark } from './benchmark.ts'
 
 const REQUEST = [

@@ -1,4 +1,4 @@
-import { applyMask } from '../../src/websocket/mask.ts'
+import { applyMask } from '#io/websocket/mask.ts'
 import type { Benchmark } from './benchmark.ts'
 
 const MASK = 0x37_fa_21_3d

@@ -1,5 +1,5 @@
-import { DEFAULT_SESSION_CONFIG } from '../../src/yamux/config.ts'
-import { StreamSet } from '../../src/yamux/stream-set.ts'
+import { DEFAULT_SESSION_CONFIG } from '#core/yamux/config.ts'
+import { StreamSet } from '#core/yamux/stream-set.ts'
 import type { Benchmark } from './benchmark.ts'
 
 /** Creates a benchmark that looks up open streams by ID, cycling through all of them. */

@@ -1,7 +1,7 @@
-import { AccessLog } from '../../src/log/access-log.ts'
-import { openLog } from '../../src/log/json-logger.ts'
-import { Metrics } from '../../src/metrics/metrics.ts'
-import { RequestMetrics } from '../../src/metrics/request-metrics.ts'
+import { AccessLog } from '#io/log/access-log.ts'
+import { openLog } from '#io/log/json-logger.ts'
+import { Metrics } from '#io/metrics/metrics.ts'
+import { RequestMetrics } from '#io/metrics/request-metrics.ts'
 import type { Benchmark } from './benchmark.ts'
 
 const ALL_HEADERS = { allowList: [], blockList: [] }

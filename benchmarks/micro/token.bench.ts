@@ -1,9 +1,9 @@
-import { JwtVerifier } from '../../src/auth/jwt-verifier.ts'
-import { findCredentials } from '../../src/auth/credentials.ts'
-import { StaticKeys } from '../../src/auth/key-sources.ts'
-import { parseEcdsaKey } from '../../src/auth/verification-key.ts'
-import { RecordingLogger } from '../../test/support/piko/recording-logger.ts'
-import { makeSigningKey, secondsFromNow, signToken } from '../../test/support/auth/token-keys.ts'
+import { JwtVerifier } from '#io/auth/jwt-verifier.ts'
+import { findCredentials } from '#io/auth/credentials.ts'
+import { StaticKeys } from '#io/auth/key-sources.ts'
+import { parseEcdsaKey } from '#io/auth/verification-key.ts'
+import { RecordingLogger } from '#test/support/piko/recording-logger.ts'
+import { makeSigningKey, secondsFromNow, signToken } from '#test/support/auth/token-keys.ts'
 import type { Benchmark } from './benchmark.ts'
 
 const signer = makeSigningKey('ES256')

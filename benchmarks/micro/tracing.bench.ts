@@ -1,9 +1,9 @@
-import { ServiceTracer } from '../../src/agent/service/service-trace.ts'
-import { RequestTracer } from '../../src/server/routing/request-trace.ts'
-import { OtlpSpans } from '../../src/tracing/otlp-spans.ts'
-import { ProtobufWriter } from '../../src/tracing/protobuf-writer.ts'
-import { formatServiceCall } from '../../src/tracing/returned-spans.ts'
-import { fakeUpstream, routeTo } from '../../test/support/fakes/fake-upstream.ts'
+import { ServiceTracer } from '#agent/service/service-trace.ts'
+import { RequestTracer } from '#server/proxy/routing/request-trace.ts'
+import { OtlpSpans } from '#io/tracing/otlp-spans.ts'
+import { ProtobufWriter } from '#io/tracing/protobuf-writer.ts'
+import { formatServiceCall } from '#io/tracing/returned-spans.ts'
+import { fakeUpstream, routeTo } from '#test/support/fakes/fake-upstream.ts'
 import type { Benchmark } from './benchmark.ts'
 
 const HEAD =

@@ -1,4 +1,4 @@
-import { UsageMeter } from '../../src/server/features/usage/usage-meter.ts'
+import { UsageMeter } from '#server/features/usage/usage-meter.ts'
 import type { Benchmark } from './benchmark.ts'
 
 /** Measures usage metering for requests that cycle through 64 endpoints. */

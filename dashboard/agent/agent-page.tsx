@@ -1,11 +1,7 @@
 import { useSignal } from '@preact/signals'
 import type { JSX } from 'preact'
 import { useRef } from 'preact/hooks'
-import type {
-  AgentDocument,
-  ListenerDocument,
-  PastRequestDocument,
-} from '../../src/agent/agent-document.ts'
+import type { AgentDocument, ListenerDocument, PastRequestDocument } from '#agent/agent-document.ts'
 import { useDocument } from '../app.ts'
 import { DataTable, type Column } from '../parts/data-table.tsx'
 import { formatLatency } from '../parts/quantities.ts'

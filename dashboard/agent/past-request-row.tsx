@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
-import type { PastRequestDocument } from '../../src/agent/agent-document.ts'
-import type { RequestEdit } from '../../src/agent/inspector/request-edit.ts'
+import type { PastRequestDocument } from '#agent/agent-document.ts'
+import type { RequestEdit } from '#agent/inspector/request-edit.ts'
 import { useApp } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { HeaderList } from '../parts/header-list.tsx'

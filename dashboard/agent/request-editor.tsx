@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
-import type { PastRequestDocument, RequestContentDocument } from '../../src/agent/agent-document.ts'
-import type { RequestEdit } from '../../src/agent/inspector/request-edit.ts'
+import type { PastRequestDocument, RequestContentDocument } from '#agent/agent-document.ts'
+import type { RequestEdit } from '#agent/inspector/request-edit.ts'
 import { Dialog, DialogForm, Field } from '../parts/dialog.tsx'
 import { CR_SYMBOL, toEditableBody } from './editable-body.ts'
 

@@ -1,4 +1,4 @@
-import type { PastRequestDocument } from '../../src/agent/agent-document.ts'
+import type { PastRequestDocument } from '#agent/agent-document.ts'
 
 /** Whether a request matches every word of the filter. A word that starts with `-` excludes. */
 export function matchesFilter(request: PastRequestDocument, filter: string): boolean {

@@ -1,6 +1,6 @@
 import { signal } from '@preact/signals'
-import { readServerError, type ServerErrorCode } from '../../src/protocol/error-strings.ts'
-import type { WriteResult } from '../../src/server/records/record-backend.ts'
+import { readServerError, type ServerErrorCode } from '#core/protocol/error-strings.ts'
+import type { WriteResult } from '#server/state/records/record-backend.ts'
 
 const TOKEN_STORAGE_KEY = 'piko-token'
 

@@ -1,5 +1,5 @@
 import { signal } from '@preact/signals'
-import { EventParser } from '../../src/sdk/admin/event-parser.ts'
+import { EventParser } from '#sdk/admin/event-parser.ts'
 import { ApiFailure, type ApiClient } from './api-client.ts'
 
 /**

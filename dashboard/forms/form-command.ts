@@ -1,5 +1,5 @@
-import { maskUrl } from '../../src/std/mask-url.ts'
-import { shellQuote } from '../../src/std/shell-quote.ts'
+import { maskUrl } from '#std/mask-url.ts'
+import { shellQuote } from '#std/shell-quote.ts'
 import { formatInput } from './form-input.ts'
 import type { Values } from './form-operation.ts'
 import type { FormSpec } from './form-spec.ts'

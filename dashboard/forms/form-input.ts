@@ -1,4 +1,4 @@
-import { MASK } from '../../src/std/mask-url.ts'
+import { MASK } from '#std/mask-url.ts'
 import type { FormField, FormOperation, Value, Values } from './form-operation.ts'
 import type { FormSpec } from './form-spec.ts'
 

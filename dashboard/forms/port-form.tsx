@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
-import type { PortDocument } from '../../src/server/features/ports/port-operations.ts'
-import { formatHostPort } from '../../src/std/host-port.ts'
+import type { PortDocument } from '#server/features/ports/port-operations.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { Command } from '../parts/command.tsx'
 import { ConfigFileLabel, FormButton } from './form-button.tsx'
 import type { FormSpec } from './form-spec.ts'

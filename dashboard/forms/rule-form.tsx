@@ -1,11 +1,11 @@
 import type { JSX } from 'preact'
-import { listNotices, listWarnings } from '../../src/cli/resources/rule-effect.ts'
-import type { RuleDocument } from '../../src/server/features/access/rule-documents.ts'
+import { listNotices, listWarnings } from '#cli/resources/rule-effect.ts'
+import type { RuleDocument } from '#server/features/access/rule-documents.ts'
 import type {
   ExplanationDocument,
   RulesDocument,
   RuleWrittenDocument,
-} from '../../src/server/features/access/rule-operations.ts'
+} from '#server/features/access/rule-operations.ts'
 import { type ApiClient, ApiFailure } from '../api/api-client.ts'
 import { toSentence } from '../parts/state.tsx'
 import { ConfigFileLabel, FormButton } from './form-button.tsx'

@@ -1,4 +1,4 @@
-import type { RuleDocument } from '../../src/server/features/access/rule-documents.ts'
+import type { RuleDocument } from '#server/features/access/rule-documents.ts'
 
 interface RuleScope {
   readonly endpoint: string

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import type { ServiceDocument } from '../../src/server/features/services/service-operations.ts'
+import type { ServiceDocument } from '#server/features/services/service-operations.ts'
 import type { ApiClient } from '../api/api-client.ts'
 import { FormButton } from './form-button.tsx'
 import type { FormSpec } from './form-spec.ts'

@@ -2,9 +2,9 @@ import type { JSX } from 'preact'
 import type {
   TenantDocument,
   TenantWrittenDocument,
-} from '../../src/server/features/tenants/tenant-operations.ts'
-import { MASK } from '../../src/std/mask-url.ts'
-import { shellQuote } from '../../src/std/shell-quote.ts'
+} from '#server/features/tenants/tenant-operations.ts'
+import { MASK } from '#std/mask-url.ts'
+import { shellQuote } from '#std/shell-quote.ts'
 import { Command } from '../parts/command.tsx'
 import { toSentence } from '../parts/state.tsx'
 import { ConfigFileLabel, FormButton } from './form-button.tsx'

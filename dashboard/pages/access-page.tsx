@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import type {
   AccessOverviewDocument,
   PublicEntryDocument,
-} from '../../src/server/features/access/overview-documents.ts'
+} from '#server/features/access/overview-documents.ts'
 import { useApp, useCanWrite } from '../app.ts'
 import { OpenPort } from '../forms/port-form.tsx'
 import { type Column, DataTable } from '../parts/data-table.tsx'

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import type { PublicEntryDocument } from '../../src/server/features/access/overview-documents.ts'
+import type { PublicEntryDocument } from '#server/features/access/overview-documents.ts'
 import { formatCount } from '../parts/quantities.ts'
 import { capitalize } from '../parts/state.tsx'
 import { buildHref } from '../router.ts'

@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import type {
   AccessOverviewDocument,
   RuleStatusDocument,
-} from '../../src/server/features/access/overview-documents.ts'
+} from '#server/features/access/overview-documents.ts'
 import { AddRule, RuleActions } from '../forms/rule-form.tsx'
 import { type Column, DataTable } from '../parts/data-table.tsx'
 import { MoreRows } from '../parts/long-list.tsx'

@@ -1,13 +1,13 @@
 import { useSignal } from '@preact/signals'
 import type { JSX } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
-import type { AgentDetailDocument } from '../../src/server/features/agents/directory/agent-operations.ts'
+import type { AgentDetailDocument } from '#server/features/agents/directory/agent-operations.ts'
 import type {
   CreatedJoinKeyDocument,
   JoinKeyRequestDocument,
-} from '../../src/server/features/agents/enrollment/join-key-operations.ts'
-import type { AddressesDocument } from '../../src/server/features/nodes/addresses.ts'
-import type { TenantsDocument } from '../../src/server/features/tenants/tenant-operations.ts'
+} from '#server/features/agents/enrollment/join-key-operations.ts'
+import type { AddressesDocument } from '#server/features/nodes/addresses.ts'
+import type { TenantsDocument } from '#server/features/tenants/tenant-operations.ts'
 import { useApp, useDocument, useCanWrite } from '../app.ts'
 import { Command } from '../parts/command.tsx'
 import { Dialog, DialogForm, Field, splitCommaList } from '../parts/dialog.tsx'
@@ -15,7 +15,7 @@ import { pluralize } from '../parts/quantities.ts'
 import { ErrorNotice, StatusIndicator } from '../parts/state.tsx'
 import { TimeUntil } from '../parts/time.tsx'
 import { AgentState } from './agent-parts.tsx'
-import { ClientCommands, SAVE_JOIN_KEY_COMMAND } from '../../src/cli/api/client-commands.ts'
+import { ClientCommands, SAVE_JOIN_KEY_COMMAND } from '#cli/api/client-commands.ts'
 
 const KEY_LIFETIMES = {
   '1h': 'an hour',

@@ -1,6 +1,6 @@
 import { signal } from '@preact/signals'
-import type { ListedAgentDocument } from '../../src/server/features/agents/directory/agent-operations.ts'
-import type { WriteResult } from '../../src/server/records/record-backend.ts'
+import type { ListedAgentDocument } from '#server/features/agents/directory/agent-operations.ts'
+import type { WriteResult } from '#server/state/records/record-backend.ts'
 import { type ApiClient, ApiFailure, describeFailure } from '../api/api-client.ts'
 
 /**

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import type { AgentDetailDocument } from '../../src/server/features/agents/directory/agent-operations.ts'
+import type { AgentDetailDocument } from '#server/features/agents/directory/agent-operations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { type PropertyEntry, PropertyList } from '../parts/property-list.tsx'
 import { formatNames } from '../parts/format-names.ts'

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
-import type { ListedAgentDocument } from '../../src/server/features/agents/directory/agent-operations.ts'
-import { compareNaturally } from '../../src/std/natural-order.ts'
+import type { ListedAgentDocument } from '#server/features/agents/directory/agent-operations.ts'
+import { compareNaturally } from '#std/natural-order.ts'
 import { useApp } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { Labels, formatLabels } from '../parts/labels.tsx'

@@ -3,7 +3,7 @@ import { useEffect, useMemo } from 'preact/hooks'
 import type {
   AgentsDocument,
   ListedAgentDocument,
-} from '../../src/server/features/agents/directory/agent-operations.ts'
+} from '#server/features/agents/directory/agent-operations.ts'
 import { useApp, useCanWrite } from '../app.ts'
 import { Select, parseOption } from '../parts/select.tsx'
 import { DataTable, type Column } from '../parts/data-table.tsx'

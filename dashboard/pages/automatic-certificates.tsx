@@ -2,8 +2,8 @@ import type { JSX } from 'preact'
 import type {
   CertificateDocument,
   CertificatesDocument,
-} from '../../src/server/features/acme/certificate-documents.ts'
-import { compareNaturally } from '../../src/std/natural-order.ts'
+} from '#server/features/acme/certificate-documents.ts'
+import { compareNaturally } from '#std/natural-order.ts'
 import { useCanWrite } from '../app.ts'
 import { type Column, DataTable } from '../parts/data-table.tsx'
 import { formatCount } from '../parts/quantities.ts'

@@ -3,7 +3,7 @@ import type {
   CaptureDocument,
   CapturedRequestDocument,
   CapturedRequestsDocument,
-} from '../../src/server/features/inspector/capture-operations.ts'
+} from '#server/features/inspector/capture-operations.ts'
 import type { ApiClient, ApiFailure } from '../api/api-client.ts'
 import type { LoggedRequest } from './request-log.ts'
 

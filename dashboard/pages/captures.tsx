@@ -2,12 +2,12 @@ import type { JSX } from 'preact'
 import type {
   CaptureDocument,
   CapturesDocument,
-} from '../../src/server/features/inspector/capture-operations.ts'
+} from '#server/features/inspector/capture-operations.ts'
 import { useDocument, useCanWrite } from '../app.ts'
 import { StatusIndicator } from '../parts/state.tsx'
 import { Age, TimeUntil } from '../parts/time.tsx'
 import { buildHref } from '../router.ts'
-import type { CommandEndpoint } from '../../src/cli/api/client-commands.ts'
+import type { CommandEndpoint } from '#cli/api/client-commands.ts'
 
 function useCaptures(): readonly CaptureDocument[] {
   return useDocument<CapturesDocument>('/captures', 3_000).value?.captures ?? []

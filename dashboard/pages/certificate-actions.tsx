@@ -4,7 +4,7 @@ import type {
   CertificateDocument,
   OrderRequestedDocument,
   RevokedDocument,
-} from '../../src/server/features/acme/certificate-documents.ts'
+} from '#server/features/acme/certificate-documents.ts'
 import { useApp } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { toSentence } from '../parts/state.tsx'

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
-import type { AuditChange } from '../../src/server/events/admin-action.ts'
-import type { EventDocument } from '../../src/server/events/event.ts'
+import type { AuditChange } from '#server/base/events/admin-action.ts'
+import type { EventDocument } from '#server/base/events/event.ts'
 import { useDocument } from '../app.ts'
 import {
   CHANGE_TYPES,

@@ -1,8 +1,5 @@
 import type { JSX } from 'preact'
-import type {
-  ConfigDocument,
-  SettingDocument,
-} from '../../src/server/features/nodes/effective-config.ts'
+import type { ConfigDocument, SettingDocument } from '#server/features/nodes/effective-config.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Select } from '../parts/select.tsx'
 import { DataTable, type Column } from '../parts/data-table.tsx'

@@ -1,4 +1,4 @@
-import type { NodeDocument } from '../../src/server/features/nodes/cluster-operations.ts'
+import type { NodeDocument } from '#server/features/nodes/cluster-operations.ts'
 
 /**
  * Returns a message for each case in which another node sees a peer's status differently than the

@@ -4,12 +4,12 @@ import type {
   BlockDocument,
   BlocksDocument,
   BlockedDocument,
-} from '../../src/server/features/blocks/blocks.ts'
+} from '#server/features/blocks/blocks.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { Select } from '../parts/select.tsx'
 import { TimeUntil } from '../parts/time.tsx'
-import type { CommandEndpoint } from '../../src/cli/api/client-commands.ts'
+import type { CommandEndpoint } from '#cli/api/client-commands.ts'
 
 const DURATIONS = {
   '10m': '10 minutes',

@@ -1,5 +1,5 @@
-import type { EndpointHealthDocument } from '../../src/server/features/traffic/traffic-operations.ts'
-import { formatOutcome, shortenReason } from '../../src/server/proxy/request-outcome.ts'
+import type { EndpointHealthDocument } from '#server/features/traffic/traffic-operations.ts'
+import { formatOutcome, shortenReason } from '#server/proxy/request-outcome.ts'
 import { capitalize, type Tone, toSentence } from '../parts/state.tsx'
 
 export interface HealthStatus {

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact'
-import type { AddressesDocument } from '../../src/server/features/nodes/addresses.ts'
-import type { EndpointDetailDocument } from '../../src/server/features/presence/endpoint-operations.ts'
-import type { ServiceDocument } from '../../src/server/features/services/service-operations.ts'
+import type { AddressesDocument } from '#server/features/nodes/addresses.ts'
+import type { EndpointDetailDocument } from '#server/features/presence/endpoint-operations.ts'
+import type { ServiceDocument } from '#server/features/services/service-operations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { AddService } from '../forms/service-form.tsx'
 import { Command } from '../parts/command.tsx'
@@ -10,11 +10,7 @@ import { TrafficSection, useTraffic } from '../parts/traffic-section.tsx'
 import { buildHref } from '../router.ts'
 import { CaptureLink } from './captures.tsx'
 import { CapturePage } from './capture-page.tsx'
-import {
-  ClientCommands,
-  type CommandEndpoint,
-  pickLocalPort,
-} from '../../src/cli/api/client-commands.ts'
+import { ClientCommands, type CommandEndpoint, pickLocalPort } from '#cli/api/client-commands.ts'
 import { HealthCard } from './health-card.tsx'
 import { AccessSummary, EndpointAccess, NetworkAccess, SendRequest } from './endpoint-access.tsx'
 import { EndpointBlock, useBlock } from './endpoint-block.tsx'

@@ -1,12 +1,12 @@
 import type { JSX } from 'preact'
-import type { PortDocument } from '../../src/server/features/ports/port-operations.ts'
-import { formatHostPort } from '../../src/std/host-port.ts'
+import type { PortDocument } from '#server/features/ports/port-operations.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { type DocumentState, useDocument } from '../app.ts'
 import { OpenPort, PortActions } from '../forms/port-form.tsx'
 import { type Column, DataTable } from '../parts/data-table.tsx'
 import { StatusIndicator } from '../parts/state.tsx'
 import { TimeUntil } from '../parts/time.tsx'
-import type { CommandEndpoint } from '../../src/cli/api/client-commands.ts'
+import type { CommandEndpoint } from '#cli/api/client-commands.ts'
 import { EndpointLink } from './access-parts.tsx'
 
 const COLUMNS: readonly Column<PortDocument>[] = [

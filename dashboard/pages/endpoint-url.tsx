@@ -1,9 +1,9 @@
 import type { JSX } from 'preact'
-import type { AddressesDocument } from '../../src/server/features/nodes/addresses.ts'
-import type { EndpointDetailDocument } from '../../src/server/features/presence/endpoint-operations.ts'
-import { isHostLabel } from '../../src/std/host-label.ts'
+import type { AddressesDocument } from '#server/features/nodes/addresses.ts'
+import type { EndpointDetailDocument } from '#server/features/presence/endpoint-operations.ts'
+import { isHostLabel } from '#std/host-label.ts'
 import { useDocument } from '../app.ts'
-import type { CommandEndpoint } from '../../src/cli/api/client-commands.ts'
+import type { CommandEndpoint } from '#cli/api/client-commands.ts'
 
 const URLS_SHOWN = 3
 const LOOPBACK_HOSTS = new Set(['localhost', '127.0.0.1', '[::1]'])

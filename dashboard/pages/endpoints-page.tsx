@@ -2,12 +2,12 @@ import type { JSX } from 'preact'
 import type {
   EndpointDocument,
   EndpointsDocument,
-} from '../../src/server/features/presence/endpoint-operations.ts'
-import { FAILURE_OUTCOMES, type RequestOutcome } from '../../src/server/proxy/request-outcome.ts'
+} from '#server/features/presence/endpoint-operations.ts'
+import { FAILURE_OUTCOMES, type RequestOutcome } from '#server/proxy/request-outcome.ts'
 import type {
   EndpointHealthDocument,
   EndpointTrafficDocument,
-} from '../../src/server/features/traffic/traffic-operations.ts'
+} from '#server/features/traffic/traffic-operations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Select, parseOption } from '../parts/select.tsx'
 import { DataTable, type Column } from '../parts/data-table.tsx'

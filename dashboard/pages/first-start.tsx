@@ -1,9 +1,9 @@
 import type { ComponentChildren, JSX } from 'preact'
-import type { AddressesDocument } from '../../src/server/features/nodes/addresses.ts'
+import type { AddressesDocument } from '#server/features/nodes/addresses.ts'
 import { useDocument } from '../app.ts'
 import { Command } from '../parts/command.tsx'
 import { ErrorNotice } from '../parts/state.tsx'
-import { ClientCommands } from '../../src/cli/api/client-commands.ts'
+import { ClientCommands } from '#cli/api/client-commands.ts'
 
 const EXAMPLE_ENDPOINT = { id: 'my-endpoint' }
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { RequestDocument } from '../../src/server/features/inspector/request-operations.ts'
+import type { RequestDocument } from '#server/features/inspector/request-operations.ts'
 import { serializeHar } from './har.ts'
 
 const REQUEST: RequestDocument = {

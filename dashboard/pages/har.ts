@@ -1,8 +1,8 @@
 import type {
   CapturedBodyDocument,
   CapturedRequestDocument,
-} from '../../src/server/features/inspector/capture-operations.ts'
-import type { RequestDocument } from '../../src/server/features/inspector/request-operations.ts'
+} from '#server/features/inspector/capture-operations.ts'
+import type { RequestDocument } from '#server/features/inspector/request-operations.ts'
 
 type HeaderMap = RequestDocument['request_headers']
 

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import type { JoinKeysDocument } from '../../src/server/features/agents/enrollment/join-key-operations.ts'
+import type { JoinKeysDocument } from '#server/features/agents/enrollment/join-key-operations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { type Column, DataTable } from '../parts/data-table.tsx'

@@ -1,5 +1,5 @@
-import { LABEL_CHARACTERS_MAX, LABEL_KEY } from '../../src/protocol/agent-announcement.ts'
-import { compareNaturally } from '../../src/std/natural-order.ts'
+import { LABEL_CHARACTERS_MAX, LABEL_KEY } from '#core/protocol/agent-announcement.ts'
+import { compareNaturally } from '#std/natural-order.ts'
 
 type Labels = Readonly<Record<string, string>>
 

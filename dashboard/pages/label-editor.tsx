@@ -3,8 +3,8 @@ import type { JSX } from 'preact'
 import type {
   AgentDetailDocument,
   ListedAgentDocument,
-} from '../../src/server/features/agents/directory/agent-operations.ts'
-import type { WriteResult } from '../../src/server/records/record-backend.ts'
+} from '#server/features/agents/directory/agent-operations.ts'
+import type { WriteResult } from '#server/state/records/record-backend.ts'
 import type { ApiClient } from '../api/api-client.ts'
 import { useApp, useCanWrite } from '../app.ts'
 import { Dialog, DialogForm } from '../parts/dialog.tsx'

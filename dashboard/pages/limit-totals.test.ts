@@ -1,8 +1,5 @@
 import { expect, test } from 'vitest'
-import type {
-  LimitsDocument,
-  NodeLimitsDocument,
-} from '../../src/server/features/limits/limit-documents.ts'
+import type { LimitsDocument, NodeLimitsDocument } from '#server/features/limits/limit-documents.ts'
 import { listCertificates, sumExceededLimits, sumRefusals } from './limit-totals.ts'
 
 const createNode = (node: Partial<NodeLimitsDocument>, index: number): NodeLimitsDocument => ({

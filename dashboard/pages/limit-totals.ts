@@ -1,8 +1,5 @@
-import type {
-  LimitsDocument,
-  NodeLimitsDocument,
-} from '../../src/server/features/limits/limit-documents.ts'
-import { compareNaturally } from '../../src/std/natural-order.ts'
+import type { LimitsDocument, NodeLimitsDocument } from '#server/features/limits/limit-documents.ts'
+import { compareNaturally } from '#std/natural-order.ts'
 
 type Certificate = NodeLimitsDocument['certificates'][number]
 type Port = NonNullable<NodeLimitsDocument['ports']>[number]

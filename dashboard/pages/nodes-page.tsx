@@ -1,13 +1,7 @@
 import type { JSX } from 'preact'
-import type {
-  NodeDocument,
-  NodeReport,
-} from '../../src/server/features/nodes/cluster-operations.ts'
-import type {
-  DrainDocument,
-  RebalanceDocument,
-} from '../../src/server/features/nodes/node-actions.ts'
-import { compareNaturally } from '../../src/std/natural-order.ts'
+import type { NodeDocument, NodeReport } from '#server/features/nodes/cluster-operations.ts'
+import type { DrainDocument, RebalanceDocument } from '#server/features/nodes/node-actions.ts'
+import { compareNaturally } from '#std/natural-order.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { PropertyList } from '../parts/property-list.tsx'

@@ -2,7 +2,7 @@ import { batch, signal } from '@preact/signals'
 import type {
   RequestDocument,
   RequestsDocument,
-} from '../../src/server/features/inspector/request-operations.ts'
+} from '#server/features/inspector/request-operations.ts'
 import type { ApiClient, ApiFailure } from '../api/api-client.ts'
 import { EventFeed } from '../api/event-feed.ts'
 

@@ -1,11 +1,11 @@
 import type { JSX } from 'preact'
-import type { CapturedRequestDocument } from '../../src/server/features/inspector/capture-operations.ts'
+import type { CapturedRequestDocument } from '#server/features/inspector/capture-operations.ts'
 import {
   FAILURE_OUTCOMES,
   formatOutcome,
   shortenReason,
   formatStatus,
-} from '../../src/server/proxy/request-outcome.ts'
+} from '#server/proxy/request-outcome.ts'
 import { CapturedBodies } from '../parts/captured-bodies.tsx'
 import { PropertyList } from '../parts/property-list.tsx'
 import { HeaderList } from '../parts/header-list.tsx'

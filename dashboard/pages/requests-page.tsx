@@ -1,12 +1,8 @@
 import { useSignal } from '@preact/signals'
 import { useEffect, useMemo } from 'preact/hooks'
 import type { JSX } from 'preact'
-import type { ClusterDocument } from '../../src/server/features/nodes/cluster-operations.ts'
-import {
-  FAILURE_OUTCOMES,
-  formatOutcome,
-  REQUEST_OUTCOMES,
-} from '../../src/server/proxy/request-outcome.ts'
+import type { ClusterDocument } from '#server/features/nodes/cluster-operations.ts'
+import { FAILURE_OUTCOMES, formatOutcome, REQUEST_OUTCOMES } from '#server/proxy/request-outcome.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Select, parseOption } from '../parts/select.tsx'
 import { pluralize, formatCount } from '../parts/quantities.ts'

@@ -1,11 +1,8 @@
 import type { ComponentChildren, JSX } from 'preact'
-import type { CertificatesDocument } from '../../src/server/features/acme/certificate-documents.ts'
-import type { BlocksDocument } from '../../src/server/features/blocks/blocks.ts'
-import type {
-  LimitsDocument,
-  UnbannedDocument,
-} from '../../src/server/features/limits/limit-documents.ts'
-import type { RevocationsDocument } from '../../src/server/features/revocations/revocations.ts'
+import type { CertificatesDocument } from '#server/features/acme/certificate-documents.ts'
+import type { BlocksDocument } from '#server/features/blocks/blocks.ts'
+import type { LimitsDocument, UnbannedDocument } from '#server/features/limits/limit-documents.ts'
+import type { RevocationsDocument } from '#server/features/revocations/revocations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { pluralize, formatCount } from '../parts/quantities.ts'

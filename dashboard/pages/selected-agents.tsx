@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import type { ListedAgentDocument } from '../../src/server/features/agents/directory/agent-operations.ts'
+import type { ListedAgentDocument } from '#server/features/agents/directory/agent-operations.ts'
 import { useApp } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { pluralize, formatCount } from '../parts/quantities.ts'

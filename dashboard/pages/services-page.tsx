@@ -1,12 +1,12 @@
 import type { JSX } from 'preact'
-import type { ServiceDocument } from '../../src/server/features/services/service-operations.ts'
+import type { ServiceDocument } from '#server/features/services/service-operations.ts'
 import { type DocumentState, useDocument } from '../app.ts'
 import { AddService, ServiceActions } from '../forms/service-form.tsx'
 import { type Column, DataTable } from '../parts/data-table.tsx'
 import { MoreRows, useLastValue, useRowLimit } from '../parts/long-list.tsx'
 import { EmptyState, ErrorNotice, StatusIndicator } from '../parts/state.tsx'
 import { buildHref } from '../router.ts'
-import type { CommandEndpoint } from '../../src/cli/api/client-commands.ts'
+import type { CommandEndpoint } from '#cli/api/client-commands.ts'
 
 export interface ServicesDocument {
   readonly services: readonly ServiceDocument[]

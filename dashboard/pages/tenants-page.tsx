@@ -1,9 +1,6 @@
 import type { JSX } from 'preact'
-import type {
-  TenantDocument,
-  TenantsDocument,
-} from '../../src/server/features/tenants/tenant-operations.ts'
-import { compareNaturally } from '../../src/std/natural-order.ts'
+import type { TenantDocument, TenantsDocument } from '#server/features/tenants/tenant-operations.ts'
+import { compareNaturally } from '#std/natural-order.ts'
 import { useApp, useDocument } from '../app.ts'
 import { AddTenant, TenantActions } from '../forms/tenant-form.tsx'
 import { type Column, DataTable } from '../parts/data-table.tsx'

@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import type {
   DisconnectedDocument,
   TunnelDocument,
-} from '../../src/server/features/presence/tunnel-operations.ts'
+} from '#server/features/presence/tunnel-operations.ts'
 import { useApp } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { DataTable, type Column } from '../parts/data-table.tsx'

@@ -3,7 +3,7 @@ import type {
   AgentsDocument,
   AgentVersionsDocument,
   ListedAgentDocument,
-} from '../../src/server/features/agents/directory/agent-operations.ts'
+} from '#server/features/agents/directory/agent-operations.ts'
 import { useDocument } from '../app.ts'
 import { type Column, DataTable } from '../parts/data-table.tsx'
 import { MoreRows, useLongList } from '../parts/long-list.tsx'

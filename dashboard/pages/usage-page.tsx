@@ -1,8 +1,5 @@
 import type { JSX } from 'preact'
-import type {
-  UsageCountsDocument,
-  UsageDocument,
-} from '../../src/server/features/usage/usage-operations.ts'
+import type { UsageCountsDocument, UsageDocument } from '#server/features/usage/usage-operations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { parseOption, Select } from '../parts/select.tsx'
 import { DataTable, type Column } from '../parts/data-table.tsx'

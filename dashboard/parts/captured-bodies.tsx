@@ -1,7 +1,7 @@
 import type { JSX } from 'preact'
 import { useMemo } from 'preact/hooks'
-import type { BodyDocument } from '../../src/agent/inspector/body-document.ts'
-import type { CapturedBodyDocument } from '../../src/server/features/inspector/capture-operations.ts'
+import type { BodyDocument } from '#agent/inspector/body-document.ts'
+import type { CapturedBodyDocument } from '#server/features/inspector/capture-operations.ts'
 import { formatJson } from './format-json.ts'
 
 interface CapturedBodyProps {

@@ -1,5 +1,5 @@
-import type { AuditChange } from '../../src/server/events/admin-action.ts'
-import type { EventDocument } from '../../src/server/events/event.ts'
+import type { AuditChange } from '#server/base/events/admin-action.ts'
+import type { EventDocument } from '#server/base/events/event.ts'
 
 /**
  * What each write operation did. `%` stands for the event's subject, and `saved` becomes `created`

@@ -1,5 +1,5 @@
 import type { ComponentChildren, JSX } from 'preact'
-import type { EventDocument, EventType } from '../../src/server/events/event.ts'
+import type { EventDocument, EventType } from '#server/base/events/event.ts'
 import { useDocument } from '../app.ts'
 import { buildHref } from '../router.ts'
 import { CHANGE_TYPES, describeActor, describeChange } from './describe-change.ts'

@@ -1,4 +1,4 @@
-import { compareNaturally } from '../../src/std/natural-order.ts'
+import { compareNaturally } from '#std/natural-order.ts'
 
 /** Joins names with commas in natural sort order: `n2, n10`. */
 export function formatNames(names: readonly string[]): string {

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import { compareNaturally } from '../../src/std/natural-order.ts'
+import { compareNaturally } from '#std/natural-order.ts'
 import { buildHref } from '../router.ts'
 
 interface LabelsProps {

@@ -3,8 +3,8 @@ import {
   FAILURE_OUTCOMES,
   formatOutcome,
   type RequestOutcome,
-} from '../../src/server/proxy/request-outcome.ts'
-import type { CommandEndpoint } from '../../src/cli/api/client-commands.ts'
+} from '#server/proxy/request-outcome.ts'
+import type { CommandEndpoint } from '#cli/api/client-commands.ts'
 import { buildHref } from '../router.ts'
 import { formatCount } from './quantities.ts'
 

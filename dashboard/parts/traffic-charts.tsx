@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
-import type { TrafficPointDocument } from '../../src/server/features/traffic/traffic-operations.ts'
-import { countFailures } from '../../src/server/proxy/request-outcome.ts'
+import type { TrafficPointDocument } from '#server/features/traffic/traffic-operations.ts'
+import { countFailures } from '#server/proxy/request-outcome.ts'
 import { Chart } from './chart.tsx'
 import { formatLatency, formatNumber } from './quantities.ts'
 

@@ -1,13 +1,9 @@
 import type { JSX } from 'preact'
-import { identifyError } from '../../src/protocol/error-strings.ts'
-import type { TrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
-import {
-  formatOutcome,
-  REQUEST_OUTCOMES,
-  shortenReason,
-} from '../../src/server/proxy/request-outcome.ts'
+import { identifyError } from '#core/protocol/error-strings.ts'
+import type { TrafficDocument } from '#server/features/traffic/traffic-operations.ts'
+import { formatOutcome, REQUEST_OUTCOMES, shortenReason } from '#server/proxy/request-outcome.ts'
 import { type DocumentState, useApp, useDocument } from '../app.ts'
-import type { CommandEndpoint } from '../../src/cli/api/client-commands.ts'
+import type { CommandEndpoint } from '#cli/api/client-commands.ts'
 import { useLastValue } from './long-list.tsx'
 import { OutcomeLink } from './outcome-link.tsx'
 import { parseOption, Select } from './select.tsx'

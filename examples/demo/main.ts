@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { describeError } from '../../src/std/errors.ts'
+import { describeError } from '#std/errors.ts'
 import { Demo } from './demo.ts'
 import { parseOptions, USAGE } from './options.ts'
 import type { DemoOptions } from './options.ts'

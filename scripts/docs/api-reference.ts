@@ -1,10 +1,10 @@
 import { escapeTableCell } from './escape-table-cell.ts'
-import { API_ERROR_CODES } from '../../src/protocol/api-error-codes.ts'
-import { API_PREFIX } from '../../src/server/admin/api/api-routes.ts'
-import { acceptsBoundTokens, getAdminScope } from '../../src/server/admin/api/open-api.ts'
-import type { Scope, DescribedOperation } from '../../src/server/admin/api/operation.ts'
-import { OPERATIONS } from '../../src/server/node/features.ts'
-import type { JsonSchema, PropertySchemas } from '../../src/server/admin/api/schema.ts'
+import { API_ERROR_CODES } from '#core/protocol/api-error-codes.ts'
+import { API_PREFIX } from '#server/admin/api/api-routes.ts'
+import { acceptsBoundTokens, getAdminScope } from '#server/admin/api/open-api.ts'
+import type { Scope, DescribedOperation } from '#server/admin/api/operation.ts'
+import { OPERATIONS } from '#server/node/features.ts'
+import type { JsonSchema, PropertySchemas } from '#server/admin/api/schema.ts'
 
 const SCOPES: Readonly<Record<Scope, string>> = {
   read: 'read',

@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse } from 'yaml'
-import { agentConfig } from '../../src/agent/settings.ts'
-import { jsonSchema } from '../../src/config/describe/json-schema.ts'
-import type { Section } from '../../src/config/schema/section.ts'
-import { serverConfig } from '../../src/server/settings.ts'
+import { agentConfig } from '#agent/settings.ts'
+import { jsonSchema } from '#io/config/describe/json-schema.ts'
+import type { Section } from '#io/config/schema/section.ts'
+import { serverConfig } from '#server/settings.ts'
 import { widenSchema } from './widen-schema.ts'
 
 /** One of Piko's Helm charts, with the settings schema for its `config` value. */

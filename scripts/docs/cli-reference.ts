@@ -1,8 +1,8 @@
-import type { Command } from '../../src/cli/command.ts'
-import { loadAllCommands } from '../../src/cli/commands.ts'
-import { getCommandPaths } from '../../src/cli/find-command.ts'
-import { HELP_GROUPS } from '../../src/cli/help.ts'
-import { classifyFlags } from '../../src/config/read/flag-help.ts'
+import type { Command } from '#cli/command.ts'
+import { loadAllCommands } from '#cli/commands.ts'
+import { getCommandPaths } from '#cli/find-command.ts'
+import { HELP_GROUPS } from '#cli/help.ts'
+import { classifyFlags } from '#io/config/read/flag-help.ts'
 
 const COMMANDS = await loadAllCommands()
 

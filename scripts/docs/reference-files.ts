@@ -3,19 +3,19 @@ import {
   agentHttpConfig,
   agentNetworkConfig,
   agentTcpConfig,
-} from '../../src/agent/settings.ts'
-import { jsonSchema } from '../../src/config/describe/json-schema.ts'
+} from '#agent/settings.ts'
+import { jsonSchema } from '#io/config/describe/json-schema.ts'
 import { renderReferencePage } from './reference-page.ts'
-import type { Section } from '../../src/config/schema/section.ts'
-import { forwardConfig, forwardTcpConfig } from '../../src/forward/settings.ts'
-import { serverConfig } from '../../src/server/settings.ts'
-import { buildOpenApiDocument } from '../../src/server/admin/api/open-api.ts'
-import { OPERATIONS } from '../../src/server/node/features.ts'
+import type { Section } from '#io/config/schema/section.ts'
+import { forwardConfig, forwardTcpConfig } from '#forward/settings.ts'
+import { serverConfig } from '#server/settings.ts'
+import { buildOpenApiDocument } from '#server/admin/api/open-api.ts'
+import { OPERATIONS } from '#server/node/features.ts'
 import {
   ADVISORY_CODES,
   PROBLEMS_PER_CODE_MAX,
   PROBLEM_CODES,
-} from '../../src/server/problems/problem-list.ts'
+} from '#server/base/problems/problem-list.ts'
 import { renderApiReference } from './api-reference.ts'
 import { renderCliReference } from './cli-reference.ts'
 import { renderSdkReference } from './sdk-reference.ts'
@@ -148,7 +148,7 @@ export function generateReferenceFiles(): ReadonlyMap<string, string> {
     withIntroduction(adminSdkReference, SDK_ADMIN_INTRO, 'comments in src/sdk'),
   )
   files.set('api.md', withIntroduction(renderApiReference(), API_INTRO, 'operations in src/server'))
-  const problemsSource = 'codes in src/server/problems'
+  const problemsSource = 'codes in src/server/base/problems'
   files.set(
     'problems.md',
     withIntroduction(renderProblemReference(), PROBLEMS_INTRO, problemsSource),

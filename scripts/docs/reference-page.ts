@@ -4,8 +4,8 @@ import {
   type LeafSetting,
   walkLeaves,
   type Section,
-} from '../../src/config/schema/section.ts'
-import { formatDefaultValue } from '../../src/config/describe/value-text.ts'
+} from '#io/config/schema/section.ts'
+import { formatDefaultValue } from '#io/config/describe/value-text.ts'
 
 /** Renders the Markdown reference page for all settings under `root`. */
 export function renderReferencePage(root: Section, title: string): string {

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { PIKO } from '../../examples/demo/piko-program.ts'
-import { PikoProcess } from '../../src/cli/test-cluster/piko-process.ts'
-import { enroll, listen } from '../../src/sdk/index.ts'
+import { PikoProcess } from '#cli/test-cluster/piko-process.ts'
+import { enroll, listen } from '#sdk/index.ts'
 
 /** The agents in the screenshot: name, site and final state. */
 const AGENTS = [

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { createServer, request } from 'node:http'
 import { createInterface } from 'node:readline'
 import { PIKO } from '../../examples/demo/piko-program.ts'
-import { PikoProcess } from '../../src/cli/test-cluster/piko-process.ts'
+import { PikoProcess } from '#cli/test-cluster/piko-process.ts'
 
 const SERVICE_PORT = 3_000
 const WEBHOOKS = {

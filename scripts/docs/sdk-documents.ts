@@ -1,6 +1,6 @@
-import { COLUMNS, wrapText } from '../../src/config/describe/wrap.ts'
-import { OPERATIONS } from '../../src/server/node/features.ts'
-import type { JsonSchema } from '../../src/server/admin/api/schema.ts'
+import { COLUMNS, wrapText } from '#io/config/describe/wrap.ts'
+import { OPERATIONS } from '#server/node/features.ts'
+import type { JsonSchema } from '#server/admin/api/schema.ts'
 
 /** The API operations that `piko/admin` calls. */
 const SDK_OPERATIONS: ReadonlySet<string> = new Set([

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { transpileDeclaration } from 'typescript'
-import { PIKO_ERRORS } from '../../src/sdk/connect/piko-error.ts'
+import { PIKO_ERRORS } from '#sdk/connect/piko-error.ts'
 
 /** The SDK's entry points, keyed by import specifier. */
 const ENTRY_POINTS = {

@@ -1,4 +1,4 @@
-import type { JsonSchema } from '../../src/config/schema/field.ts'
+import type { JsonSchema } from '#io/config/schema/field.ts'
 
 const VARIABLE_PATTERN = String.raw`\$[{A-Za-z_]`
 const NUMBER_PATTERN = String.raw`^[+-]?[0-9_.]+([eE][+-]?[0-9]+)?$`

@@ -1,6 +1,6 @@
-import type { Counter } from '../metrics/counter.ts'
-import type { Family } from '../metrics/family.ts'
-import type { Metrics } from '../metrics/metrics.ts'
+import type { Counter } from '#io/metrics/counter.ts'
+import type { Family } from '#io/metrics/family.ts'
+import type { Metrics } from '#io/metrics/metrics.ts'
 import type { ActiveListener } from './listener-set.ts'
 
 /** Metrics for an agent's tunnels and services. `listeners` is called at scrape time. */

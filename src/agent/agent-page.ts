@@ -1,16 +1,16 @@
-import type { RawHeaders } from '../http/headers.ts'
-import { HeaderLogFilter } from '../log/header-log-filter.ts'
-import type { LocalRequest, Reply } from '../net/edge/local-request.ts'
-import { jsonReply, localReply, requestError } from '../net/http/local-reply.ts'
-import { isLocalRequest, isCrossOriginRequest } from '../net/http/request-origin.ts'
+import type { RawHeaders } from '#core/http/headers.ts'
+import { HeaderLogFilter } from '#io/log/header-log-filter.ts'
+import type { LocalRequest, Reply } from '#io/net/edge/local-request.ts'
+import { jsonReply, localReply, requestError } from '#io/net/http/local-reply.ts'
+import { isLocalRequest, isCrossOriginRequest } from '#io/net/http/request-origin.ts'
 import {
   PAGES_PATH,
   StaticPages,
   REDIRECT_TO_UI,
   type StaticFile,
-} from '../net/http/static-pages.ts'
-import { isLoopback } from '../std/host-port.ts'
-import { VERSION } from '../std/version.ts'
+} from '#io/net/http/static-pages.ts'
+import { isLoopback } from '#std/host-port.ts'
+import { VERSION } from '#std/version.ts'
 import {
   mergeAgentDocuments,
   type AgentDocument,

@@ -1,10 +1,10 @@
-import type { Logger } from '../log/logger.ts'
-import type { Metrics } from '../metrics/metrics.ts'
-import { resolveCollector, resolveSampleRate } from '../tracing/environment.ts'
-import { Sampler, type SamplerOptions } from '../tracing/sampler.ts'
-import type { TracingConfig } from '../tracing/settings.ts'
-import { SpanExporter } from '../tracing/span-exporter.ts'
-import { warnAboutUnsupportedVariables } from '../tracing/unsupported-variables.ts'
+import type { Logger } from '#io/log/logger.ts'
+import type { Metrics } from '#io/metrics/metrics.ts'
+import { resolveCollector, resolveSampleRate } from '#io/tracing/environment.ts'
+import { Sampler, type SamplerOptions } from '#io/tracing/sampler.ts'
+import type { TracingConfig } from '#io/tracing/settings.ts'
+import { SpanExporter } from '#io/tracing/span-exporter.ts'
+import { warnAboutUnsupportedVariables } from '#io/tracing/unsupported-variables.ts'
 import type { AgentCollector } from './service/service-trace.ts'
 
 /** Tracing for an agent that exports spans directly to its own collector. */

@@ -1,9 +1,9 @@
-import { openLog, type ProcessLog } from '../log/json-logger.ts'
-import type { MetricValues } from '../metrics/merged-metrics.ts'
-import { assert } from '../std/assert.ts'
-import { describeError } from '../std/errors.ts'
-import { deserializeSettings } from '../workers/serialize-settings.ts'
-import { WorkerChannel, type ChannelPort } from '../workers/worker-channel.ts'
+import { openLog, type ProcessLog } from '#io/log/json-logger.ts'
+import type { MetricValues } from '#io/metrics/merged-metrics.ts'
+import { assert } from '#std/assert.ts'
+import { describeError } from '#std/errors.ts'
+import { deserializeSettings } from '#io/workers/serialize-settings.ts'
+import { WorkerChannel, type ChannelPort } from '#io/workers/worker-channel.ts'
 import type {
   AgentDocument,
   ReplayCall,

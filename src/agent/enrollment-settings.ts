@@ -1,13 +1,13 @@
-import { AGENT_NAME_RULE, isAgentName } from '../protocol/enrollment.ts'
-import { PikoError } from '../sdk/connect/piko-error.ts'
-import { hasIdentityKey, loadOrCreateKey } from '../sdk/enrollment/state-dir.ts'
-import { EnrolledAgent } from '../sdk/enrollment/enrolled-agent.ts'
-import { withFileVariant } from '../config/schema/file-fields.ts'
-import type { SecretText } from '../config/schema/secret-text.ts'
-import type { Diagnostic } from '../config/schema/section.ts'
-import { bearerToken } from '../config/schema/text-fields.ts'
-import type { ClientTls } from '../net/tls/client-tls.ts'
-import { toError } from '../std/errors.ts'
+import { AGENT_NAME_RULE, isAgentName } from '#core/protocol/enrollment.ts'
+import { PikoError } from '#sdk/connect/piko-error.ts'
+import { hasIdentityKey, loadOrCreateKey } from '#sdk/enrollment/state-dir.ts'
+import { EnrolledAgent } from '#sdk/enrollment/enrolled-agent.ts'
+import { withFileVariant } from '#io/config/schema/file-fields.ts'
+import type { SecretText } from '#io/config/schema/secret-text.ts'
+import type { Diagnostic } from '#io/config/schema/section.ts'
+import { bearerToken } from '#io/config/schema/text-fields.ts'
+import type { ClientTls } from '#io/net/tls/client-tls.ts'
+import { toError } from '#std/errors.ts'
 
 /** Defines the join key settings. If `basic` is true, they appear in the command's short help. */
 export function joinKeyFields(basic: boolean) {

@@ -1,4 +1,4 @@
-import { serializeSettings } from '../workers/serialize-settings.ts'
+import { serializeSettings } from '#io/workers/serialize-settings.ts'
 import type { HttpListenerConfig, ListenerConfig } from './settings.ts'
 
 /** Settings that do not affect access. Any setting that is not listed is assumed to. */

@@ -4,9 +4,9 @@ import {
   type InFlightWork,
   ServingDrain,
   type StopOptions,
-} from '../net/loop/serving-drain.ts'
-import { TunnelSignal } from '../protocol/tunnel-signal.ts'
-import type { Session } from '../yamux/session.ts'
+} from '#io/net/loop/serving-drain.ts'
+import { TunnelSignal } from '#core/protocol/tunnel-signal.ts'
+import type { Session } from '#core/yamux/session.ts'
 import type { AgentListener, ListenerSet } from './listener-set.ts'
 
 export interface ListenerShutdownOptions extends StopOptions {

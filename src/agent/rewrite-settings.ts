@@ -1,12 +1,12 @@
-import { list, section, type ConfigOf } from '../config/schema/section.ts'
-import { secret, text } from '../config/schema/text-fields.ts'
-import { type HeadRewriteSettings, isHostHeader } from '../net/http/head-rewrite.ts'
+import { list, section, type ConfigOf } from '#io/config/schema/section.ts'
+import { secret, text } from '#io/config/schema/text-fields.ts'
+import { type HeadRewriteSettings, isHostHeader } from '#io/net/http/head-rewrite.ts'
 import {
   type HeaderChanges,
   getHeaderNameError,
   getHeaderValueError,
   readHeaderFile,
-} from '../net/http/header-rules.ts'
+} from '#io/net/http/header-rules.ts'
 
 function headersSection(messageKind: string) {
   return section({

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { loadConfig } from '../config/read/load-config.ts'
+import { loadConfig } from '#io/config/read/load-config.ts'
 import { agentConfig, agentHttpConfig, agentTcpConfig } from './settings.ts'
 
 function fromFile(connect: string) {

@@ -1,8 +1,8 @@
-import type { Features, NodeFeature } from '../protocol/features.ts'
-import { UNKNOWN_CLIENT_HEADER } from '../first-bytes/proxy-header.ts'
-import { formatSocketAddress, SocketDialer } from '../net/socket/socket-dialer.ts'
-import type { HostPort } from '../std/host-port.ts'
-import type { Stream } from '../yamux/session.ts'
+import type { Features, NodeFeature } from '#core/protocol/features.ts'
+import { UNKNOWN_CLIENT_HEADER } from '#core/first-bytes/proxy-header.ts'
+import { formatSocketAddress, SocketDialer } from '#io/net/socket/socket-dialer.ts'
+import type { HostPort } from '#std/host-port.ts'
+import type { Stream } from '#core/yamux/session.ts'
 import { ConnectionListener, type ConnectionListenerOptions } from './connection-listener.ts'
 import { ServiceHealth } from './service/service-health.ts'
 

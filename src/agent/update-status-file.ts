@@ -1,11 +1,11 @@
 import { readFileSync, statSync } from 'node:fs'
-import { FileWatch } from '../config/reload/file-watch.ts'
-import type { Logger } from '../log/logger.ts'
-import { sanitizeUpdateStatus } from '../protocol/update-status.ts'
-import { UPDATE_STATUS_VARIABLE, type UpdateStatus } from '../protocol/updates.ts'
-import type { UpdateStatusSource } from '../sdk/tunnels/update-status-sender.ts'
-import { describeError } from '../std/errors.ts'
-import { tryParseJson } from '../std/shape.ts'
+import { FileWatch } from '#io/config/reload/file-watch.ts'
+import type { Logger } from '#io/log/logger.ts'
+import { sanitizeUpdateStatus } from '#core/protocol/update-status.ts'
+import { UPDATE_STATUS_VARIABLE, type UpdateStatus } from '#core/protocol/updates.ts'
+import type { UpdateStatusSource } from '#sdk/tunnels/update-status-sender.ts'
+import { describeError } from '#std/errors.ts'
+import { tryParseJson } from '#std/shape.ts'
 
 const FILE_BYTES_MAX = 65_536
 

@@ -1,11 +1,11 @@
-import { headerValue } from '../http/headers.ts'
-import type { ResponseHead } from '../http1/head/head-parser.ts'
-import { ResponseReader } from '../http1/response-reader.ts'
-import type { ResponseHandler } from '../http1/response-reader.ts'
-import { decodeLatin1 } from '../net/http/latin1.ts'
-import type { PooledSocket, PooledSocketHandler } from '../net/pool/pooled-socket.ts'
-import type { SocketPool } from '../net/pool/socket-pool.ts'
-import { errorCode } from '../std/errors.ts'
+import { headerValue } from '#core/http/headers.ts'
+import type { ResponseHead } from '#core/http1/head/head-parser.ts'
+import { ResponseReader } from '#core/http1/response-reader.ts'
+import type { ResponseHandler } from '#core/http1/response-reader.ts'
+import { decodeLatin1 } from '#io/net/http/latin1.ts'
+import type { PooledSocket, PooledSocketHandler } from '#io/net/pool/pooled-socket.ts'
+import type { SocketPool } from '#io/net/pool/socket-pool.ts'
+import { errorCode } from '#std/errors.ts'
 
 /** Callbacks that supply a benchmark client with requests and receive the results. */
 export interface BenchClientEvents {

@@ -1,4 +1,4 @@
-import { formatDuration } from '../std/duration.ts'
+import { formatDuration } from '#std/duration.ts'
 import type { BenchHttpConfig } from './settings.ts'
 
 /** The result of a benchmark. */

@@ -1,17 +1,17 @@
 import type {
   ListenerTunnelOptions,
   ListenerTunnelHandler,
-} from '../sdk/tunnels/listener-tunnel-options.ts'
-import { ListenerTunnel } from '../sdk/tunnels/listener-tunnel.ts'
-import { BodyDecoder } from '../http1/body/body-decoder.ts'
-import { requestBodyFraming } from '../http1/body/body-framing.ts'
-import { parseRequestHead } from '../http1/head/head-parser.ts'
-import { HeadReader } from '../http1/head/head-reader.ts'
-import { HttpViolation } from '../http1/head/violation.ts'
-import type { Logger } from '../log/logger.ts'
-import { decodeLatin1 } from '../net/http/latin1.ts'
-import { describeError } from '../std/errors.ts'
-import type { Stream, StreamHandler } from '../yamux/session.ts'
+} from '#sdk/tunnels/listener-tunnel-options.ts'
+import { ListenerTunnel } from '#sdk/tunnels/listener-tunnel.ts'
+import { BodyDecoder } from '#core/http1/body/body-decoder.ts'
+import { requestBodyFraming } from '#core/http1/body/body-framing.ts'
+import { parseRequestHead } from '#core/http1/head/head-parser.ts'
+import { HeadReader } from '#core/http1/head/head-reader.ts'
+import { HttpViolation } from '#core/http1/head/violation.ts'
+import type { Logger } from '#io/log/logger.ts'
+import { decodeLatin1 } from '#io/net/http/latin1.ts'
+import { describeError } from '#std/errors.ts'
+import type { Stream, StreamHandler } from '#core/yamux/session.ts'
 
 /** A listener that answers every request to its endpoint with the same fixed response. */
 export class BenchUpstream implements ListenerTunnelHandler {

@@ -1,7 +1,7 @@
-import { ENDPOINT_HEADER } from '../protocol/piko-headers.ts'
-import type { PooledHttp2Connection } from '../net/pool/pooled-http2-connection.ts'
-import type { Http2Pool } from '../net/pool/http2-pool.ts'
-import { errorCode } from '../std/errors.ts'
+import { ENDPOINT_HEADER } from '#core/protocol/piko-headers.ts'
+import type { PooledHttp2Connection } from '#io/net/pool/pooled-http2-connection.ts'
+import type { Http2Pool } from '#io/net/pool/http2-pool.ts'
+import { errorCode } from '#std/errors.ts'
 import type { BenchClientEvents } from './bench-client.ts'
 
 export interface Http2BenchClientOptions extends BenchClientEvents {

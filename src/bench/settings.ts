@@ -1,8 +1,8 @@
-import { duration, flag, integer } from '../config/schema/number-fields.ts'
-import { section } from '../config/schema/section.ts'
-import type { ConfigOf } from '../config/schema/section.ts'
-import { choice, url } from '../config/schema/text-fields.ts'
-import { logSection } from '../log/settings.ts'
+import { duration, flag, integer } from '#io/config/schema/number-fields.ts'
+import { section } from '#io/config/schema/section.ts'
+import type { ConfigOf } from '#io/config/schema/section.ts'
+import { choice, url } from '#io/config/schema/text-fields.ts'
+import { logSection } from '#io/log/settings.ts'
 
 const connectSection = section(
   {

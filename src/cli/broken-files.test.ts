@@ -6,7 +6,7 @@ import { run } from './run.ts'
 
 /**
  * Invalid configuration files of servers and agents, each with the complete error message. The
- * tests of src/config cover files that cannot be read at all (encoding, size).
+ * tests of src/io/config cover files that cannot be read at all (encoding, size).
  */
 
 const folder = mkdtempSync(join(tmpdir(), 'piko-broken-'))

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { shouldUseColor } from '../log/terminal.ts'
+import { shouldUseColor } from '#io/log/terminal.ts'
 import { colorizeDiagnostics } from './colors.ts'
 
 const terminal = { isTTY: true }

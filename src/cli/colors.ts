@@ -1,4 +1,4 @@
-import { colorize } from '../std/terminal-text.ts'
+import { colorize } from '#std/terminal-text.ts'
 
 /** Colors the output of `formatDiagnostics`: messages in bold, suggestions in green. */
 export function colorizeDiagnostics(text: string): string {

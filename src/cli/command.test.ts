@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { secret, text, url } from '../config/schema/text-fields.ts'
-import { section } from '../config/schema/section.ts'
+import { secret, text, url } from '#io/config/schema/text-fields.ts'
+import { section } from '#io/config/schema/section.ts'
 import { maskCommandLine } from './command.ts'
 
 const help = 'Explained elsewhere.'

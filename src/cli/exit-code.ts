@@ -1,4 +1,4 @@
-import { ConfigError } from '../config/diagnostics/diagnostic.ts'
+import { ConfigError } from '#io/config/diagnostics/diagnostic.ts'
 import { UsageError } from './usage.ts'
 
 /** The exit codes of `piko`. This is the only file that maps errors to exit codes. */

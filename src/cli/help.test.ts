@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { classifyFlags, listFlags } from '../config/read/flag-help.ts'
+import { classifyFlags, listFlags } from '#io/config/read/flag-help.ts'
 import type { CommandContext } from './command.ts'
 import { loadAllCommands } from './commands.ts'
 import { getCommandPaths } from './find-command.ts'

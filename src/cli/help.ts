@@ -1,5 +1,5 @@
-import { formatBasicFlagHelp, formatFlagHelp } from '../config/read/flag-help.ts'
-import { COLUMNS, wrapText } from '../config/describe/wrap.ts'
+import { formatBasicFlagHelp, formatFlagHelp } from '#io/config/read/flag-help.ts'
+import { COLUMNS, wrapText } from '#io/config/describe/wrap.ts'
 import { colorizeHelp } from './colors.ts'
 import type { Command, CommandContext } from './command.ts'
 import { beginsWith, areWordsEqual, getCommandPaths } from './find-command.ts'

@@ -1,8 +1,8 @@
 import { execFile } from 'node:child_process'
 import { setTimeout as wait } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import type { Logger } from '../log/logger.ts'
-import { describeError } from '../std/errors.ts'
+import type { Logger } from '#io/log/logger.ts'
+import { describeError } from '#std/errors.ts'
 import { getNotifyCommand, NOTIFY_TIMEOUT_MS } from './notify-command.ts'
 
 const POLL_INTERVAL_MS = 500

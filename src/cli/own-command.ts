@@ -1,5 +1,5 @@
 import { isSea } from 'node:sea'
-import { shellQuote } from '../std/shell-quote.ts'
+import { shellQuote } from '#std/shell-quote.ts'
 
 /** Returns the words that start this program, independent of PATH. */
 export function getOwnCommand(): string[] {

@@ -1,4 +1,4 @@
-import { findClosestMatch } from '../config/diagnostics/nearest.ts'
+import { findClosestMatch } from '#io/config/diagnostics/nearest.ts'
 import type { Command } from './command.ts'
 import { findCommand, getCommandPaths } from './find-command.ts'
 import { UsageError } from './usage.ts'

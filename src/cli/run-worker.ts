@@ -1,7 +1,7 @@
 import { isSea } from 'node:sea'
 import { setTimeout as wait } from 'node:timers/promises'
 import { getHeapStatistics } from 'node:v8'
-import type { WorkerProgram } from '../workers/worker-process.ts'
+import type { WorkerProgram } from '#io/workers/worker-process.ts'
 import { ExitCode } from './exit-code.ts'
 import { abortOnCrash, RESET_FLUSH_MS } from './forced-exit.ts'
 import { computeWorkerHeapLimitMib } from './heap-limit.ts'
@@ -14,8 +14,8 @@ const WORKER_VARIABLE = 'PIKO_WORKER'
  * listings.
  */
 const WORKERS = {
-  server: async () => (await import('../server/worker.ts')).Worker,
-  agent: async () => (await import('../agent/agent-worker.ts')).AgentWorker,
+  server: async () => (await import('#server/node/worker.ts')).Worker,
+  agent: async () => (await import('#agent/agent-worker.ts')).AgentWorker,
 } as const
 
 /**

@@ -1,5 +1,5 @@
 import type { Writable } from 'node:stream'
-import { describeError, errorCode } from '../std/errors.ts'
+import { describeError, errorCode } from '#std/errors.ts'
 import { ExitCode } from './exit-code.ts'
 
 /**

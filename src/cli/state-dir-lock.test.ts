@@ -1,8 +1,8 @@
 import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { LogWatch } from '../../test/support/piko/log-watch.ts'
-import { makeStateDir } from '../../test/support/piko/state-directory.ts'
+import { LogWatch } from '#test/support/piko/log-watch.ts'
+import { makeStateDir } from '#test/support/piko/state-directory.ts'
 import { StateDirLock } from './state-dir-lock.ts'
 
 const NEVER_MS = 3_600_000

@@ -6,8 +6,8 @@ import { connect, createServer } from 'node:net'
 import { hostname } from 'node:os'
 import { join, resolve } from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
-import type { Logger } from '../log/logger.ts'
-import { describeError, errorCode } from '../std/errors.ts'
+import type { Logger } from '#io/log/logger.ts'
+import { describeError, errorCode } from '#std/errors.ts'
 
 /** How long to wait for the lock if its owner is not shutting down. */
 const ACQUIRE_TIMEOUT_MS = 5_000

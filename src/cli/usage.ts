@@ -1,4 +1,4 @@
-import { CodedError } from '../std/errors.ts'
+import { CodedError } from '#std/errors.ts'
 
 /** An invalid command line. The message describes the correct usage. */
 export class UsageError extends CodedError<'usage'> {

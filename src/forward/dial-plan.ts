@@ -1,6 +1,6 @@
-import { parseTarget } from '../protocol/target.ts'
-import type { DialStreamOptions } from '../sdk/dial-stream.ts'
-import type { ClientTlsFiles } from '../net/tls/client-tls-files.ts'
+import { parseTarget } from '#core/protocol/target.ts'
+import type { DialStreamOptions } from '#sdk/dial-stream.ts'
+import type { ClientTlsFiles } from '#io/net/tls/client-tls-files.ts'
 import type { ForwardLogin } from './forward-login.ts'
 import type { ForwardConfig, PortConfig } from './settings.ts'
 

@@ -1,4 +1,4 @@
-import { parseIp } from '../std/ip-address.ts'
+import { parseIp } from '#std/ip-address.ts'
 
 export interface EndpointName {
   readonly endpointId: string

@@ -1,5 +1,5 @@
-import { hasServerCode } from '../sdk/connect/connect-error.ts'
-import { PikoError } from '../sdk/connect/piko-error.ts'
+import { hasServerCode } from '#sdk/connect/connect-error.ts'
+import { PikoError } from '#sdk/connect/piko-error.ts'
 
 /** A login from `piko login`, used instead of `connect.token`. */
 export interface ForwardLogin {

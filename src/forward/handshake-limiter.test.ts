@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { PikoError } from '../sdk/connect/piko-error.ts'
+import { PikoError } from '#sdk/connect/piko-error.ts'
 import { HandshakeLimiter } from './handshake-limiter.ts'
 
 const INVALID = new PikoError('unauthorized', '', { status: 401, serverCode: 'invalid-token' })

@@ -1,11 +1,13 @@
-import { onAbort } from '../sdk/connect/abort-hooks.ts'
-import { hasServerCode } from '../sdk/connect/connect-error.ts'
-import { PikoError } from '../sdk/connect/piko-error.ts'
-import { BoundedMap } from '../std/bounded-map.ts'
-import { errorCode } from '../std/errors.ts'
-import { FairSemaphore } from '../std/fair-semaphore.ts'
+import { onAbort } from '#sdk/connect/abort-hooks.ts'
+import { hasServerCode } from '#sdk/connect/connect-error.ts'
+import { PikoError } from '#sdk/connect/piko-error.ts'
+import { BoundedMap } from '#std/bounded-map.ts'
+import { errorCode } from '#std/errors.ts'
+import { FairSemaphore } from '#std/fair-semaphore.ts'
 
-/** A node bans an address that sends over 100 invalid tokens in a second (net/limits/bans.ts). */
+/**
+ * A node bans an address that sends over 100 invalid tokens in a second (io/net/limits/bans.ts).
+ */
 const SLOTS = 64
 const WINDOW_MS = 1_000
 /** The average time between retries of invalid tokens, across all tokens. */

@@ -1,5 +1,5 @@
-import { isLoopback, parseHostPort, parsePort } from '../std/host-port.ts'
-import type { HostPort } from '../std/host-port.ts'
+import { isLoopback, parseHostPort, parsePort } from '#std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 
 /** Accepted local address formats, for help and error messages. */
 export const LOCAL_ADDRESS_FORMS = 'a port (such as 7000, bound to loopback) or host:port'

@@ -1,7 +1,7 @@
 import { STATUS_CODES } from 'node:http'
-import { parseTarget } from '../protocol/target.ts'
-import { formatHostPort, type HostPort, parseHostPort } from '../std/host-port.ts'
-import { formatIp } from '../std/ip-address.ts'
+import { parseTarget } from '#core/protocol/target.ts'
+import { formatHostPort, type HostPort, parseHostPort } from '#std/host-port.ts'
+import { formatIp } from '#std/ip-address.ts'
 
 /**
  * Builds the reply to a proxy request. Status 200 means connected; any other status is an error.

@@ -1,9 +1,9 @@
 import type { Socket } from 'node:net'
-import { PikoError } from '../sdk/connect/piko-error.ts'
-import type { ProxyRequest } from '../sdk/forwarded-port.ts'
-import { closeGracefully } from '../net/socket/close-gracefully.ts'
-import { readFirstBytes } from '../net/socket/first-bytes.ts'
-import { describeError } from '../std/errors.ts'
+import { PikoError } from '#sdk/connect/piko-error.ts'
+import type { ProxyRequest } from '#sdk/forwarded-port.ts'
+import { closeGracefully } from '#io/net/socket/close-gracefully.ts'
+import { readFirstBytes } from '#io/net/socket/first-bytes.ts'
+import { describeError } from '#std/errors.ts'
 import { type ProxyHandshake, readProxyHandshake, SOCKS_NO_AUTH_REPLY } from './proxy-handshake.ts'
 
 /** Timeout for the client to send its proxy request. */

@@ -1,17 +1,17 @@
-import { parseTarget, TARGET_FORMAT_HINT } from '../protocol/target.ts'
-import { unwatchedPath } from '../config/schema/file-fields.ts'
-import { flag, integer } from '../config/schema/number-fields.ts'
-import { items, section } from '../config/schema/section.ts'
-import type { ConfigOf } from '../config/schema/section.ts'
-import { choice, text, url } from '../config/schema/text-fields.ts'
-import { logSection } from '../log/settings.ts'
-import { resumeField } from '../mux/settings.ts'
+import { parseTarget, TARGET_FORMAT_HINT } from '#core/protocol/target.ts'
+import { unwatchedPath } from '#io/config/schema/file-fields.ts'
+import { flag, integer } from '#io/config/schema/number-fields.ts'
+import { items, section } from '#io/config/schema/section.ts'
+import type { ConfigOf } from '#io/config/schema/section.ts'
+import { choice, text, url } from '#io/config/schema/text-fields.ts'
+import { logSection } from '#io/log/settings.ts'
+import { resumeField } from '#io/mux/settings.ts'
 import {
   connectFields,
   endpointIdField,
   validateEndpointIdLengths,
-} from '../net/connect-settings.ts'
-import { isTenantId } from '../net/endpoint-id.ts'
+} from '#io/net/connect-settings.ts'
+import { isTenantId } from '#io/net/endpoint-id.ts'
 import { LOCAL_ADDRESS_FORMS, parseLocalAddress, validateProxyAddress } from './local-address.ts'
 import { TenantTokens } from './tenant-tokens.ts'
 

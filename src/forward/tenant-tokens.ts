@@ -1,11 +1,11 @@
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { readValueFile } from '../config/schema/secret-file.ts'
-import type { SecretText } from '../config/schema/secret-text.ts'
-import { unverifiedClaims } from '../net/http/token-claims.ts'
-import { PikoError } from '../sdk/connect/piko-error.ts'
-import { describeError } from '../std/errors.ts'
-import { normalizeToken } from '../std/key-text.ts'
+import { readValueFile } from '#io/config/schema/secret-file.ts'
+import type { SecretText } from '#io/config/schema/secret-text.ts'
+import { unverifiedClaims } from '#io/net/http/token-claims.ts'
+import { PikoError } from '#sdk/connect/piko-error.ts'
+import { describeError } from '#std/errors.ts'
+import { normalizeToken } from '#std/key-text.ts'
 
 /** The settings that determine where tokens come from. */
 interface TokenSettings {

@@ -1,5 +1,5 @@
 import { isIP } from 'node:net'
-import type { Stream } from '../yamux/session.ts'
+import type { Stream } from '#core/yamux/session.ts'
 import { ClientAddressReader } from './client-address.ts'
 import { StreamDuplex } from './stream-duplex.ts'
 import type { StreamDuplexOptions } from './stream-duplex.ts'

@@ -1,7 +1,7 @@
 import { Agent } from 'node:http'
 import type { ClientRequestArgs } from 'node:http'
 import type { Duplex } from 'node:stream'
-import { toError } from '../std/errors.ts'
+import { toError } from '#std/errors.ts'
 import { dial } from './dial.ts'
 import { resolveEndpoint } from './endpoint-name.ts'
 import type { HttpDialOptions } from './endpoint-name.ts'

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { toError } from '../std/errors.ts'
+import { toError } from '#std/errors.ts'
 import { dial } from './dial.ts'
 import { resolveEndpoint } from './endpoint-name.ts'
 import type { HttpDialOptions } from './endpoint-name.ts'

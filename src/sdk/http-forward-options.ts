@@ -1,12 +1,12 @@
-import { HeadRewriter, isHostHeader, formatServiceHost } from '../net/http/head-rewrite.ts'
+import { HeadRewriter, isHostHeader, formatServiceHost } from '#io/net/http/head-rewrite.ts'
 import {
   type HeaderChanges,
   getHeaderNameError,
   getHeaderValueError,
   readHeaderFile,
-} from '../net/http/header-rules.ts'
-import { HealthCheck, isHealthPath } from '../net/pool/health-check.ts'
-import { TlsDialer } from '../net/tls/tls-dialer.ts'
+} from '#io/net/http/header-rules.ts'
+import { HealthCheck, isHealthPath } from '#io/net/pool/health-check.ts'
+import { TlsDialer } from '#io/net/tls/tls-dialer.ts'
 import type { ClientLogger } from './connect/connect-options.ts'
 import { PikoError } from './connect/piko-error.ts'
 import type { ForwardedService } from './service-forwarder.ts'

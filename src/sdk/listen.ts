@@ -1,5 +1,5 @@
-import { AFFINITY_MODES, parseAffinityMode } from '../protocol/affinity-mode.ts'
-import type { AffinityMode } from '../protocol/affinity-mode.ts'
+import { AFFINITY_MODES, parseAffinityMode } from '#core/protocol/affinity-mode.ts'
+import type { AffinityMode } from '#core/protocol/affinity-mode.ts'
 import {
   DEFAULT_BALANCING,
   isPriority,
@@ -7,23 +7,23 @@ import {
   PRIORITY_MAX,
   WEIGHT_MAX,
   type ListenerBalancingOptions,
-} from '../protocol/listener-balancing.ts'
+} from '#core/protocol/listener-balancing.ts'
 import {
   isLabel,
   LABEL_CHARACTERS_MAX,
   LABEL_KEY,
   LABELS_MAX,
-} from '../protocol/agent-announcement.ts'
-import { CLAIMED_HOSTS_MAX } from '../protocol/claimed-hosts.ts'
-import type { AgentFeature } from '../protocol/features.ts'
-import { MuxSharedState } from '../mux/mux-connection.ts'
-import { parseHostPattern } from '../net/http/host-pattern.ts'
-import type { ClientTlsOptions } from '../net/tls/client-tls.ts'
-import { RECONNECT_BACKOFF } from '../std/backoff.ts'
-import type { BackoffOptions } from '../std/backoff.ts'
-import { OUTAGE_TIMEOUT_MS } from '../yamux/config.ts'
-import { DAY_MS } from '../std/duration.ts'
-import { describeError } from '../std/errors.ts'
+} from '#core/protocol/agent-announcement.ts'
+import { CLAIMED_HOSTS_MAX } from '#core/protocol/claimed-hosts.ts'
+import type { AgentFeature } from '#core/protocol/features.ts'
+import { MuxSharedState } from '#io/mux/mux-connection.ts'
+import { parseHostPattern } from '#io/net/http/host-pattern.ts'
+import type { ClientTlsOptions } from '#io/net/tls/client-tls.ts'
+import { RECONNECT_BACKOFF } from '#std/backoff.ts'
+import type { BackoffOptions } from '#std/backoff.ts'
+import { OUTAGE_TIMEOUT_MS } from '#core/yamux/config.ts'
+import { DAY_MS } from '#std/duration.ts'
+import { describeError } from '#std/errors.ts'
 import { onAbort } from './connect/abort-hooks.ts'
 import type { ListenOptions } from './connect/connect-options.ts'
 import { createAbortError, toConnectTarget, toTimerMs } from './connect/connect-target.ts'
@@ -38,7 +38,7 @@ import { parseService } from './service-forwarder.ts'
 import { DEFAULT_TUNNELS } from './tunnels/tunnel-group.ts'
 import type { TunnelGroupOptions } from './tunnels/tunnel-group.ts'
 import { validateMaxAge } from './tunnels/tunnel-rotation.ts'
-import { KEEP_ALIVE_MS } from '../protocol/idle-keep-alive.ts'
+import { KEEP_ALIVE_MS } from '#core/protocol/idle-keep-alive.ts'
 
 const DEFAULT_URL = 'http://localhost:8001'
 

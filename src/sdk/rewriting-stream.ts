@@ -1,7 +1,7 @@
-import { RequestRewriter, ResponseRewriter } from '../net/http/message-rewrite.ts'
-import type { HeadRewriter } from '../net/http/head-rewrite.ts'
-import type { SplicedStream } from '../net/socket/socket-splice.ts'
-import type { Stream, StreamHandler } from '../yamux/session.ts'
+import { RequestRewriter, ResponseRewriter } from '#io/net/http/message-rewrite.ts'
+import type { HeadRewriter } from '#io/net/http/head-rewrite.ts'
+import type { SplicedStream } from '#io/net/socket/socket-splice.ts'
+import type { Stream, StreamHandler } from '#core/yamux/session.ts'
 
 export interface RewritingStreamOptions {
   readonly rewrite: HeadRewriter

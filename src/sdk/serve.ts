@@ -1,5 +1,5 @@
 import { createServer } from 'node:http'
-import { describeError, toError } from '../std/errors.ts'
+import { describeError, toError } from '#std/errors.ts'
 import type { ClientLogger, ListenOptions } from './connect/connect-options.ts'
 import { toRequestListener } from './fetch-handler.ts'
 import type { ErrorHandler, FetchHandler } from './fetch-handler.ts'

@@ -1,6 +1,6 @@
 import { Duplex } from 'node:stream'
-import type { YamuxError } from '../yamux/errors.ts'
-import type { Stream } from '../yamux/session.ts'
+import type { YamuxError } from '#core/yamux/errors.ts'
+import type { Stream } from '#core/yamux/session.ts'
 import { PikoError } from './connect/piko-error.ts'
 import { callUserCode } from './call-user-code.ts'
 

@@ -1,7 +1,7 @@
 import { Writable } from 'node:stream'
 import { pino } from 'pino'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { uncaughtErrors } from '../../test/support/runner/uncaught-errors.ts'
+import { uncaughtErrors } from '#test/support/runner/uncaught-errors.ts'
 import { wrapUserLogger, warn } from './user-logger.ts'
 
 const FIELDS = { 'endpoint-id': 'my-endpoint', reason: '401: invalid token', code: 'unauthorized' }

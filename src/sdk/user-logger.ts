@@ -1,4 +1,4 @@
-import { RepeatFilter } from '../std/repeat-filter.ts'
+import { RepeatFilter } from '#std/repeat-filter.ts'
 import type { ClientLogger } from './connect/connect-options.ts'
 import { callUserCode } from './call-user-code.ts'
 

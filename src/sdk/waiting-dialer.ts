@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http'
-import { GroupBackoff } from '../mux/resume/group-backoff.ts'
-import { errorCode } from '../std/errors.ts'
+import { GroupBackoff } from '#io/mux/resume/group-backoff.ts'
+import { errorCode } from '#std/errors.ts'
 import { PikoError } from './connect/piko-error.ts'
 import { dialStream, type DialStreamOptions } from './dial-stream.ts'
 

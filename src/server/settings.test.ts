@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import type { ConfigDiagnostic } from '../config/diagnostics/diagnostic.ts'
-import { loadConfig } from '../config/read/load-config.ts'
+import type { ConfigDiagnostic } from '#io/config/diagnostics/diagnostic.ts'
+import { loadConfig } from '#io/config/read/load-config.ts'
 import { serverConfig } from './settings.ts'
 
 const trusting = (proxies: string) =>

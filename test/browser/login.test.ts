@@ -1,6 +1,6 @@
 import type { Page } from 'playwright-core'
 import { expect, test } from 'vitest'
-import { formatHostPort } from '../../src/std/host-port.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { ApiClient } from '../support/admin/api-client.ts'
 import { openPage, whyNoChromium } from '../support/pages/browser.ts'
 import { openDashboard } from '../support/pages/dashboard-page.ts'

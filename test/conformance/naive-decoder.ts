@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer'
-import type { WebSocketRole } from '../../src/websocket/frame.ts'
+import type { WebSocketRole } from '#io/websocket/frame.ts'
 
 /** The content of frames: all payload as one array, and the other events in order. */
 export interface DecodedFrames {

@@ -5,9 +5,9 @@ import type { ReadableSpan } from '@opentelemetry/sdk-trace'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { decodeSpans } from '../support/monitoring/otlp-collector.ts'
-import { OtlpSpans, type SpanOrigin } from '../../src/tracing/otlp-spans.ts'
-import { ProtobufWriter } from '../../src/tracing/protobuf-writer.ts'
-import type { Span } from '../../src/tracing/span.ts'
+import { OtlpSpans, type SpanOrigin } from '#io/tracing/otlp-spans.ts'
+import { ProtobufWriter } from '#io/tracing/protobuf-writer.ts'
+import type { Span } from '#io/tracing/span.ts'
 
 /** What OpenTelemetry's SDK makes of the same spans. */
 function bytesOfSdk(spans: readonly Span[], { resource, version }: SpanOrigin): Uint8Array {

@@ -1,6 +1,6 @@
 import { EventEmitter, once } from 'node:events'
-import { HEADROOM_BYTES } from '../../src/mux/transport.ts'
-import type { Transport, TransportHandler } from '../../src/mux/transport.ts'
+import { HEADROOM_BYTES } from '#io/mux/transport.ts'
+import type { Transport, TransportHandler } from '#io/mux/transport.ts'
 
 /** Uses a transport like a tunnel and records all events. */
 export class TransportProbe implements TransportHandler {

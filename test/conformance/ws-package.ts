@@ -1,10 +1,10 @@
 import type { IncomingMessage } from 'node:http'
 import { WebSocket, WebSocketServer } from 'ws'
-import type { TransportHandler } from '../../src/mux/transport.ts'
-import type { UpgradedSocket } from '../../src/websocket/accept.ts'
-import { CloseCode, closeError } from '../../src/websocket/error.ts'
-import type { MessageTransport } from '../../src/websocket/message-transport.ts'
-import { LINGER_MS, MESSAGE_BYTES_MAX } from '../../src/websocket/transport.ts'
+import type { TransportHandler } from '#io/mux/transport.ts'
+import type { UpgradedSocket } from '#io/websocket/accept.ts'
+import { CloseCode, closeError } from '#io/websocket/error.ts'
+import type { MessageTransport } from '#io/websocket/message-transport.ts'
+import { LINGER_MS, MESSAGE_BYTES_MAX } from '#io/websocket/transport.ts'
 
 /** WebSockets of the `ws` package as an oracle: they must pass the same tests as Piko's own. */
 

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
 import { CHARTS } from '../../scripts/docs/chart-files.ts'
-import { loadConfig } from '../../src/config/read/load-config.ts'
+import { loadConfig } from '#io/config/read/load-config.ts'
 import { releases } from '../releases/releases.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import {

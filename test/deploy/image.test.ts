@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { expect, onTestFinished, test } from 'vitest'
-import { listen } from '../../src/sdk/index.ts'
+import { listen } from '#sdk/index.ts'
 import { docker, ready, startContainer, whyNoEngine } from './containers.ts'
 import { get } from './requests.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'

@@ -12,7 +12,7 @@ import { tryAccess } from '../support/auth/try-access.ts'
 import type { AccessAttempt } from '../support/auth/try-access.ts'
 import { dialPort, ENDPOINT, startAgent, startServer } from '../support/piko/piko.ts'
 import { makeSigningKey, publicJwk, secondsFromNow, signToken } from '../support/auth/token-keys.ts'
-import type { HostPort } from '../../src/std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 
 /** Strangers with bad tokens, at every port, and what others notice of them. */
 

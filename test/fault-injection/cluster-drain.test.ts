@@ -1,9 +1,9 @@
 import type { IncomingMessage } from 'node:http'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { TcpBalancer } from '../../src/cli/test-cluster/tcp-balancer.ts'
-import { StreamKind } from '../../src/server/membership/gossip-port.ts'
-import { formatHostPort } from '../../src/std/host-port.ts'
-import type { HostPort } from '../../src/std/host-port.ts'
+import { TcpBalancer } from '#cli/test-cluster/tcp-balancer.ts'
+import { StreamKind } from '#server/cluster/membership/gossip-port.ts'
+import { formatHostPort } from '#std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 import type { ClusterMember, NodeProcess } from '../support/piko/cluster.ts'
 import {
   waitForEndpoint,
@@ -257,7 +257,7 @@ test('requests and streams aborted at the end of the grace period are counted in
   expect(cut).toEqual({ requests: 1, streams: 2 })
 })
 
-/** Frames of a yamux session (yamux/README.md): a ping and its answer, and GoAway. */
+/** Frames of a yamux session (core/yamux/README.md): a ping and its answer, and GoAway. */
 const PING = Buffer.from('000200010000000000000007', 'hex')
 const PONG = Buffer.from('000200020000000000000007', 'hex')
 const GO_AWAY = Buffer.from('000300000000000000000000', 'hex')

@@ -11,7 +11,7 @@ import { bodyOf, send } from '../support/http/http-client.ts'
 import { HttpService } from '../support/http/http-service.ts'
 import { ENDPOINT, dialPort, startAgent } from '../support/piko/piko.ts'
 import { RawService } from '../support/http/raw-service.ts'
-import { formatHostPort } from '../../src/std/host-port.ts'
+import { formatHostPort } from '#std/host-port.ts'
 
 /** Requests find their way when what a node knows of the others is not true any more. */
 

@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { NodeWaitList } from '../../src/sdk/tunnels/node-wait.ts'
-import { ListenerTunnel } from '../../src/sdk/tunnels/listener-tunnel.ts'
-import { MuxSharedState } from '../../src/mux/mux-connection.ts'
-import { formatHostPort } from '../../src/std/host-port.ts'
+import { NodeWaitList } from '#sdk/tunnels/node-wait.ts'
+import { ListenerTunnel } from '#sdk/tunnels/listener-tunnel.ts'
+import { MuxSharedState } from '#io/mux/mux-connection.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import type { ClusterMember } from '../support/piko/cluster.ts'
 import {
   adminPage,

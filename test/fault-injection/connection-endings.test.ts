@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { connect } from 'node:tls'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { formatHostPort } from '../../src/std/host-port.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { ApiClient } from '../support/admin/api-client.ts'
 import { cleanUp, startShared } from '../support/runner/clean-up.ts'
 import { startBalancer, startNodeProcess, workersOf } from '../support/piko/cluster.ts'

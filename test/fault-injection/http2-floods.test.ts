@@ -1,7 +1,7 @@
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import type { HostPort } from '../../src/std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { metricOf } from '../support/piko/cluster.ts'
 import { http2Floods, openingOf } from '../support/http2/http2-floods.ts'
 import type { Http2Flood } from '../support/http2/http2-floods.ts'

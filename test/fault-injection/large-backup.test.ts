@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { run } from '../../src/cli/run.ts'
+import { run } from '#cli/run.ts'
 import { openBackup, sealBackup } from '../support/admin/backup-file.ts'
 import { startNodeProcess } from '../support/piko/cluster.ts'
 import { makeStateDir } from '../support/piko/state-directory.ts'

@@ -6,7 +6,7 @@ import {
 } from '@modelcontextprotocol/sdk/client/streamableHttp.js'
 import { Agent, fetch, type RequestInit } from 'undici'
 import { expect, onTestFinished, test } from 'vitest'
-import type { HostPort } from '../../src/std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { ApiClient } from '../support/admin/api-client.ts'
 import type { ClusterMember } from '../support/piko/cluster.ts'
 import { startBalancer, startCluster } from '../support/piko/cluster.ts'

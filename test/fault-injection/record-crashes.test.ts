@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test, onTestFinished, vi } from 'vitest'
-import { formatHostPort } from '../../src/std/host-port.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { Build } from '../releases/build.ts'
 import { type NodeProcess, startNodeProcess } from '../support/piko/cluster.ts'
 import { startPostgres, whyNoPostgres } from '../support/servers/database-server.ts'

@@ -2,9 +2,9 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { EVENT_TYPES } from '../../src/server/events/event.ts'
-import { buildSignatureHeaders } from '../../src/server/features/webhooks/webhook-signature.ts'
-import { formatHostPort, type HostPort } from '../../src/std/host-port.ts'
+import { EVENT_TYPES } from '#server/base/events/event.ts'
+import { buildSignatureHeaders } from '#server/features/webhooks/webhook-signature.ts'
+import { formatHostPort, type HostPort } from '#std/host-port.ts'
 import { ApiClient } from '../support/admin/api-client.ts'
 import {
   adminPage,

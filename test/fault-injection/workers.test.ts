@@ -13,7 +13,7 @@ import { startHeldService } from '../support/http/held-service.ts'
 import { HttpService } from '../support/http/http-service.ts'
 import { dialPort, ENDPOINT, startAgent } from '../support/piko/piko.ts'
 import { isAlive } from '../support/piko/running-program.ts'
-import { formatHostPort } from '../../src/std/host-port.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { eventually } from '../support/runner/eventually.ts'
 
 /** A node with worker processes, from outside: as one node, whatever happens to a worker. */

@@ -1,13 +1,13 @@
 import { readFileSync } from 'node:fs'
 import { beforeAll, expect, test, vi } from 'vitest'
-import { ClientTls } from '../../src/net/tls/client-tls.ts'
-import { AccountManager } from '../../src/server/features/acme/ordering/account-manager.ts'
-import { AcmeAccount } from '../../src/server/features/acme/protocol/acme-account.ts'
+import { ClientTls } from '#io/net/tls/client-tls.ts'
+import { AccountManager } from '#server/features/acme/ordering/account-manager.ts'
+import { AcmeAccount } from '#server/features/acme/protocol/acme-account.ts'
 import {
   ACCOUNT_RECORD,
   CERTIFICATE_RECORD,
   PROGRESS_RECORD,
-} from '../../src/server/features/acme/records.ts'
+} from '#server/features/acme/records.ts'
 import { ApiClient } from '../support/admin/api-client.ts'
 import { startShared } from '../support/runner/clean-up.ts'
 import { WAIT_TIMEOUT_MS } from '../support/runner/eventually.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { formatHostPort } from '../../src/std/host-port.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { metricOf, startMember } from '../support/piko/cluster.ts'
 import { startPostgres, whyNoPostgres } from '../support/servers/database-server.ts'
 import { eventually } from '../support/runner/eventually.ts'

@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import { pipeline } from 'node:stream'
 import { TLSSocket, connect as connectTls } from 'node:tls'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { SecretText } from '../../src/config/schema/secret-text.ts'
-import { Database } from '../../src/server/database/database.ts'
-import { formatHostPort } from '../../src/std/host-port.ts'
+import { SecretText } from '#io/config/schema/secret-text.ts'
+import { Database } from '#server/state/database/database.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { TestCa, readCertificate } from '../support/tls/certificates.ts'
 import {
   type ClusterMember,

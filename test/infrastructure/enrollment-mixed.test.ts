@@ -3,8 +3,8 @@ import {
   AGENT_REMOVAL_RECORD,
   getAgentRecord,
   removalKey,
-} from '../../src/server/features/agents/agent-record.ts'
-import { formatHostPort } from '../../src/std/host-port.ts'
+} from '#server/features/agents/agent-record.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { Build } from '../releases/build.ts'
 import { releases } from '../releases/releases.ts'
 import { ApiClient } from '../support/admin/api-client.ts'

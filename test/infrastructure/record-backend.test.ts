@@ -1,12 +1,12 @@
 import { cpSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
-import { SecretText } from '../../src/config/schema/secret-text.ts'
-import type { Calls } from '../../src/server/rpc/call.ts'
-import { Database } from '../../src/server/database/database.ts'
-import { SYSTEM_TIMERS } from '../../src/net/loop/timers.ts'
-import { defineRecordKind } from '../../src/server/records/record-kind.ts'
-import type { RecordStore } from '../../src/server/records/record-store.ts'
-import { shapeValidator } from '../../src/std/shape.ts'
+import { SecretText } from '#io/config/schema/secret-text.ts'
+import type { Calls } from '#server/cluster/rpc/call.ts'
+import { Database } from '#server/state/database/database.ts'
+import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
+import { defineRecordKind } from '#server/state/records/record-kind.ts'
+import type { RecordStore } from '#server/state/records/record-store.ts'
+import { shapeValidator } from '#std/shape.ts'
 import {
   startPooler,
   startPostgres,
@@ -17,7 +17,7 @@ import { eventually } from '../support/runner/eventually.ts'
 import { BLOCK, FakeCluster, LONG_MS, TENANT, keysOf } from '../support/fakes/record-cluster.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import { makeStateDir } from '../support/piko/state-directory.ts'
-import { DAY_MS } from '../../src/std/duration.ts'
+import { DAY_MS } from '#std/duration.ts'
 
 /** What every backend of records promises, and what PostgreSQL adds. */
 

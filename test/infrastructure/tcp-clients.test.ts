@@ -8,8 +8,8 @@ import { promisify } from 'node:util'
 import pg from 'pg'
 import { createClient } from 'redis'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { dial } from '../../src/sdk/dial.ts'
-import { PikoError } from '../../src/sdk/connect/piko-error.ts'
+import { dial } from '#sdk/dial.ts'
+import { PikoError } from '#sdk/connect/piko-error.ts'
 import {
   startPostgres,
   startRedis,

@@ -1,7 +1,7 @@
 import type { Page } from 'playwright-core'
 import { WebSocketServer } from 'ws'
 import { freePorts } from '../../benchmarks/free-ports.ts'
-import { PikoProcess } from '../../src/cli/test-cluster/piko-process.ts'
+import { PikoProcess } from '#cli/test-cluster/piko-process.ts'
 import { launchChromium } from '../support/pages/browser.ts'
 import { TestCa } from '../support/tls/certificates.ts'
 import { cleanUp, startShared } from '../support/runner/clean-up.ts'

@@ -10,7 +10,7 @@ const SIMULATION = {
 export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   {
     name: 'promise-skipped',
-    file: 'src/consensus/acceptor.ts',
+    file: 'src/core/consensus/acceptor.ts',
     search: 'return yield* this.advance(ballot, this.state.accepted)',
     replace: 'return this.state',
     why: 'A deposed proposer still commits.',
@@ -18,7 +18,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'low-ballot-accepted',
-    file: 'src/consensus/acceptor.ts',
+    file: 'src/core/consensus/acceptor.ts',
     search: 'compareBallots(ballot, this.state.promised) <= 0',
     replace: 'false',
     why: 'Two proposers commit conflicting writes.',
@@ -26,7 +26,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'quorum-one-too-small',
-    file: 'src/consensus/quorum.ts',
+    file: 'src/core/consensus/quorum.ts',
     search: 'members.length - 2 * absentIds.length',
     replace: 'members.length - 2 * (absentIds.length - 1)',
     why: 'A minority commits.',
@@ -34,7 +34,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'both-halves-win-tie',
-    file: 'src/consensus/quorum.ts',
+    file: 'src/core/consensus/quorum.ts',
     search: '!absentIds.includes(members[0] as string)',
     replace: 'true',
     why: 'Both nodes of a partitioned two-node cluster commit.',
@@ -42,7 +42,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'no-joint-consensus',
-    file: 'src/consensus/quorum.ts',
+    file: 'src/core/consensus/quorum.ts',
     search: '[members, former ?? members].every',
     replace: '[members].every',
     why: 'The old and the new voters commit independently.',
@@ -50,7 +50,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'vote-before-persist',
-    file: 'src/server/records/consensus/voter.ts',
+    file: 'src/server/state/records/consensus/voter.ts',
     search: "=== 'persist') await this.persist()",
     replace: "=== 'persist') this.persist().catch(() => {})",
     why: 'A crash erases a vote that was counted.',
@@ -58,7 +58,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'acceptor-skips-catch-up',
-    file: 'src/consensus/acceptor.ts',
+    file: 'src/core/consensus/acceptor.ts',
     search: "else yield { type: 'pull', from: proposer }",
     replace: '',
     why: 'A voter vouches for commits that it lacks.',
@@ -66,7 +66,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'proposer-skips-catch-up',
-    file: 'src/consensus/proposer.ts',
+    file: 'src/core/consensus/proposer.ts',
     search: "yield { request: { type: 'pull' }, to: promised.votes, isEnough }",
     replace: 'promised.votes',
     why: 'A new proposer compares against stale records.',
@@ -74,7 +74,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'accepted-value-dropped',
-    file: 'src/consensus/proposer.ts',
+    file: 'src/core/consensus/proposer.ts',
     search: 'promises.latest ?? createInitialValue(promises)',
     replace: '{ ...(promises.latest ?? createInitialValue(promises)), records: [] }',
     why: "A new proposer loses its predecessor's last commit.",
@@ -82,7 +82,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'deposed-proposer-reads',
-    file: 'src/consensus/proposer.ts',
+    file: 'src/core/consensus/proposer.ts',
     search: 'compareBallots(promised, lastCommitted.stamp) <= 0',
     replace: 'true',
     why: 'A former coordinator serves stale reads.',
@@ -90,7 +90,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'wiped-voter-counts',
-    file: 'src/consensus/quorum.ts',
+    file: 'src/core/consensus/quorum.ts',
     search: '  const votesWithState = votes.filter(({ accepted }) => accepted !== undefined)',
     replace:
       'const votesWithState = votes.map((vote) => ({ ...vote, ids: [...vote.ids, ' +

@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.ts'
 export const EMPTY_MUTANTS: readonly Mutant[] = [
   {
     name: 'empty-flag-accepted',
-    file: 'src/config/read/empty-values.ts',
+    file: 'src/io/config/read/empty-values.ts',
     search: 'flags.filter(({ text }) => EMPTY_LIST_PATTERN.test(text))',
     replace: "flags.filter(({ text }) => text === '')",
     why: 'A rule with --networks , admits every address.',
@@ -12,7 +12,7 @@ export const EMPTY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'any-rule-counts-as-printed',
-    file: 'src/config/read/resolver.ts',
+    file: 'src/io/config/read/resolver.ts',
     search: 'printedKeys?.every(',
     replace: 'printedKeys?.some(',
     why: 'A rule with networks: [] admits every address.',
@@ -20,7 +20,7 @@ export const EMPTY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'pattern-loses-its-variable',
-    file: 'src/config/read/value-reader.ts',
+    file: 'src/io/config/read/value-reader.ts',
     search: " || rest.includes('*')",
     replace: '',
     why: 'A mapping with an unset variable before * permits all endpoints.',

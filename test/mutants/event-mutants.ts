@@ -14,7 +14,7 @@ export const EVENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'peers-not-compared',
-    file: 'src/server/rpc/peer-lists.ts',
+    file: 'src/server/cluster/rpc/peer-lists.ts',
     search: 'if (id === comparedId)',
     replace: 'if (false)',
     why: 'The last event of a node that died stays with the nodes that it reached.',

@@ -4,11 +4,11 @@ import type { Mutant } from './mutant.ts'
 export const FEATURE_MUTANTS: readonly Mutant[] = [
   {
     name: 'starved-worker-killed',
-    file: 'src/workers/worker-process.ts',
+    file: 'src/io/workers/worker-process.ts',
     search: 'this.unresponsiveMs - (runQueueMs - this.baselineRunQueueMs)',
     replace: 'this.unresponsiveMs',
     why: 'A busy machine kills workers that only wait for a core.',
-    tests: ['src/workers/worker-process.test.ts'],
+    tests: ['src/io/workers/worker-process.test.ts'],
   },
   {
     name: 'one-caller-takes-all-look-ups',
@@ -28,11 +28,11 @@ export const FEATURE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lost-connection-stops-worker',
-    file: 'src/server/workers/worker-pool.ts',
+    file: 'src/server/node/workers/worker-pool.ts',
     search: 'void this.dispatcher.recoverLostHandoff(worker.receiver)',
     replace: '',
     why: 'A worker that once had no descriptor for a connection never gets another one.',
-    tests: ['src/server/workers/worker-pool.test.ts'],
+    tests: ['src/server/node/workers/worker-pool.test.ts'],
   },
   {
     name: 'unfinished-enrollment-ignored',
@@ -52,11 +52,11 @@ export const FEATURE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restarted-peer-not-read',
-    file: 'src/server/rpc/peer-lists.ts',
+    file: 'src/server/cluster/rpc/peer-lists.ts',
     search: ' || startedMs !== nodeOrder.getStartedMs(id)',
     replace: '',
     why: 'Events that only the disk of a restarted node has never reach the node that sends.',
-    tests: ['src/server/rpc/peer-lists.test.ts'],
+    tests: ['src/server/cluster/rpc/peer-lists.test.ts'],
   },
   {
     name: 'export-keeps-old-order',

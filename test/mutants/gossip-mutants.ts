@@ -2,48 +2,48 @@ import type { Mutant } from './mutant.ts'
 
 const SCENARIOS = 'test/long-running/sim/scenarios.test.ts'
 const ONE_ID = 'test/long-running/sim/duplicate-node-ids.test.ts'
-const CLUSTER_STATE = 'src/gossip/cluster-state.test.ts'
-const GOSSIPER = 'src/gossip/gossiper.test.ts'
-const EXCHANGE = 'src/gossip/exchange.test.ts'
-const PEER = 'src/gossip/peer.test.ts'
+const CLUSTER_STATE = 'src/core/gossip/cluster-state.test.ts'
+const GOSSIPER = 'src/core/gossip/gossiper.test.ts'
+const EXCHANGE = 'src/core/gossip/exchange.test.ts'
+const PEER = 'src/core/gossip/peer.test.ts'
 
 /** Mutants in membership, failure detection and replication. */
 export const GOSSIP_MUTANTS: readonly Mutant[] = [
   {
     name: 'deaf-node-beats',
-    file: 'src/gossip/gossiper.ts',
+    file: 'src/core/gossip/gossiper.ts',
     search: 'if (this.isReceiving) self.incrementHeartbeat()',
     replace: 'self.incrementHeartbeat()',
     why: 'A node that hears nobody stays active for its peers.',
-    tests: ['src/server/membership/membership.test.ts'],
+    tests: ['src/server/cluster/membership/membership.test.ts'],
   },
   {
     name: 'starting-node-counts-as-serving',
-    file: 'src/server/membership/initial-sync.ts',
+    file: 'src/server/cluster/membership/initial-sync.ts',
     search: "node.proxyAddress === '' || ",
     replace: '',
     why: 'Nodes that restart together take each other for proof and admit revoked tokens.',
-    tests: ['src/server/membership/initial-sync.test.ts'],
+    tests: ['src/server/cluster/membership/initial-sync.test.ts'],
   },
   {
     name: 'records-of-a-successor-count',
-    file: 'src/server/membership/initial-sync.ts',
+    file: 'src/server/cluster/membership/initial-sync.ts',
     search: ' && secondProbe.sender.generation === generation',
     replace: '',
     why: 'The empty records of a restarted node pass for those of the node that crashed.',
-    tests: ['src/server/membership/initial-sync.test.ts'],
+    tests: ['src/server/cluster/membership/initial-sync.test.ts'],
   },
   {
     name: 'silence-is-not-waited-for',
-    file: 'src/server/membership/readiness.ts',
+    file: 'src/server/cluster/membership/readiness.ts',
     search: "needsRecords || results.has('pending')",
     replace: "results.has('pending')",
     why: 'A node that cannot reach its peers admits revoked tokens after a second.',
-    tests: ['src/server/membership/readiness.test.ts'],
+    tests: ['src/server/cluster/membership/readiness.test.ts'],
   },
   {
     name: 'direct-heartbeats-only',
-    file: 'src/gossip/gossiper.ts',
+    file: 'src/core/gossip/gossiper.ts',
     search: 'for (const digestEntry of message.digestEntries)\n      this',
     replace:
       'for (const digestEntry of message.digestEntries.slice(0, ' +
@@ -53,7 +53,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'no-heartbeats-passed-on',
-    file: 'src/gossip/exchange.ts',
+    file: 'src/core/gossip/exchange.ts',
     search: 'localEntry.heartbeat > remoteEntry.heartbeat ||',
     replace: '',
     why: 'Heartbeats travel one hop only, so detection slows down as the cluster grows.',
@@ -61,7 +61,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'no-heartbeat-vouched-for',
-    file: 'src/gossip/peer.ts',
+    file: 'src/core/gossip/peer.ts',
     search:
       'return this.hasFreshHeartbeat && this.currentStatus === ' +
       "'reachable' ? this.lastHeartbeat : 0",
@@ -71,7 +71,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'unproven-asks-believed',
-    file: 'src/gossip/gossiper.ts',
+    file: 'src/core/gossip/gossiper.ts',
     search: 'if (isValidated) this.applyMessage(message)',
     replace: 'this.applyMessage(message)',
     why: 'A datagram with a forged source takes any node out of routing.',
@@ -79,7 +79,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'unproven-answers-believed',
-    file: 'src/gossip/gossiper.ts',
+    file: 'src/core/gossip/gossiper.ts',
     search: "} else if (!isValidated || (message.kind !== 'answer' && message.kind !== 'push')) {",
     replace: "} else if (message.kind !== 'answer' && message.kind !== 'push') {",
     why: 'A recorded and replayed packet revives a dead node.',
@@ -87,7 +87,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'unproven-asks-answered-in-full',
-    file: 'src/gossip/gossiper.ts',
+    file: 'src/core/gossip/gossiper.ts',
     search: 'isValidated ? Infinity : bytes',
     replace: 'Infinity',
     why: 'Forged asks make the cluster amplify floods.',
@@ -95,7 +95,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'death-notice-not-doubted',
-    file: 'src/gossip/cluster-state.ts',
+    file: 'src/core/gossip/cluster-state.ts',
     search: 'if (isSameGeneration && !peer.isSuspect(nowMs)) return',
     replace: '',
     why: 'One node with a broken path makes all nodes forget a healthy one.',
@@ -103,7 +103,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'death-notice-never-believed',
-    file: 'src/gossip/cluster-state.ts',
+    file: 'src/core/gossip/cluster-state.ts',
     search: 'if (isSameGeneration && !peer.isSuspect(nowMs)) return',
     replace: 'if (isSameGeneration) return',
     why: 'Nodes ignore death notices of silent peers.',
@@ -111,7 +111,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'patience-ignored',
-    file: 'src/gossip/cluster-state.ts',
+    file: 'src/core/gossip/cluster-state.ts',
     search: 'peer.markUnreachableIfOverdue(nowMs, timeoutMultiplier)',
     replace: 'peer.markUnreachableIfOverdue(nowMs, 1)',
     why: 'A node with little processor time declares healthy nodes unreachable.',
@@ -119,7 +119,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'patience-never-handed-on',
-    file: 'src/gossip/gossiper.ts',
+    file: 'src/core/gossip/gossiper.ts',
     search: 'this.cluster.detectFailures(nowMs, this.health.timeoutMultiplier)',
     replace: 'this.cluster.detectFailures(nowMs, 1)',
     why: 'A node with little processor time declares healthy nodes unreachable.',
@@ -127,7 +127,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lateness-not-noticed',
-    file: 'src/gossip/gossiper.ts',
+    file: 'src/core/gossip/gossiper.ts',
     search: 'if (!this.advanceClock(callerNowMs)) this.health.recordTick(latenessMs)',
     replace: 'this.advanceClock(callerNowMs)',
     why: 'A node with little processor time does not notice it, and reports healthy nodes as gone.',
@@ -135,23 +135,23 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'late-ticks-forgotten-at-once',
-    file: 'src/gossip/failure-detector.ts',
+    file: 'src/core/gossip/failure-detector.ts',
     search: '? 0.5 : -0.02',
     replace: '? 0.5 : -3',
     why: 'One punctual tick ends the patience that late ones have built up.',
-    tests: ['src/gossip/failure-detector.test.ts'],
+    tests: ['src/core/gossip/failure-detector.test.ts'],
   },
   {
     name: 'silence-without-deviation',
-    file: 'src/gossip/failure-detector.ts',
+    file: 'src/core/gossip/failure-detector.ts',
     search: 'this.meanGapMs + TIMEOUT_DEVIATIONS * this.deviationMs',
     replace: 'this.meanGapMs',
     why: 'A peer behind a lossy path is declared unreachable repeatedly.',
-    tests: ['src/gossip/failure-detector.test.ts'],
+    tests: ['src/core/gossip/failure-detector.test.ts'],
   },
   {
     name: 'digest-always-starts-at-the-same-entry',
-    file: 'src/gossip/exchange.ts',
+    file: 'src/core/gossip/exchange.ts',
     search: 'const start = randomBelow(this.random, Math.max(1, peers.length))',
     replace: 'const start = Math.min(0, randomBelow(this.random, peers.length))',
     why: 'In a large cluster the peers at the end of the digest are never compared.',
@@ -159,7 +159,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'cut-digest-called-complete',
-    file: 'src/gossip/exchange.ts',
+    file: 'src/core/gossip/exchange.ts',
     search: 'if (isComplete) writer.markComplete()',
     replace: 'writer.markComplete()',
     why: 'Peers repeatedly send the whole state of nodes that did not fit into the digest.',
@@ -167,7 +167,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'one-heartbeat-suffices-to-return',
-    file: 'src/gossip/peer.ts',
+    file: 'src/core/gossip/peer.ts',
     search: 'this.lastHeartbeat >= this.recoveryHeartbeat',
     replace: 'this.lastHeartbeat > 0',
     why: 'Late heartbeats of a crashed node return it to the routing table.',
@@ -175,7 +175,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'return-needs-no-new-heartbeats',
-    file: 'src/gossip/peer.ts',
+    file: 'src/core/gossip/peer.ts',
     search: 'this.recoveryHeartbeat = this.lastHeartbeat + RECOVERY_HEARTBEATS',
     replace: 'this.recoveryHeartbeat = RECOVERY_HEARTBEATS',
     why: 'A crashed node that ran for more than a second returns with one late heartbeat.',
@@ -183,7 +183,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'unread-buffers-are-news',
-    file: 'src/gossip/cluster-state.ts',
+    file: 'src/core/gossip/cluster-state.ts',
     search: 'nowMs >= this.staleUntilMs)',
     replace: 'true)',
     why: 'A node that was suspended reads old packets and revives dead nodes.',
@@ -191,7 +191,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'mention-from-memory-replaces',
-    file: 'src/gossip/cluster-state.ts',
+    file: 'src/core/gossip/cluster-state.ts',
     search: 'if (digestEntry.heartbeat > 0) this.expirePeer(peer, true, nowMs)',
     replace: 'this.expirePeer(peer, true, nowMs)',
     why: 'A peer is replaced by a process that has no recent heartbeat.',
@@ -199,7 +199,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restart-does-not-replace',
-    file: 'src/gossip/cluster-state.ts',
+    file: 'src/core/gossip/cluster-state.ts',
     search: 'if (digestEntry.generation > peer.generation) {',
     replace: 'if (digestEntry.generation > peer.generation + 1e15) {',
     why: 'A restarted node keeps the endpoints of its last process for a minute: 502.',
@@ -207,58 +207,58 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'tombstones-cover-nothing',
-    file: 'src/gossip/tombstones.ts',
+    file: 'src/core/gossip/tombstones.ts',
     search: 'return tombstone !== undefined && isTerminatedBy(incarnation, tombstone)',
     replace: 'return false',
     why: 'Old copies of other nodes revive dead nodes, as in the Go Piko.',
-    tests: [CLUSTER_STATE, 'src/gossip/tombstones.test.ts'],
+    tests: [CLUSTER_STATE, 'src/core/gossip/tombstones.test.ts'],
   },
   {
     name: 'farewell-ends-one-life-only',
-    file: 'src/gossip/incarnation.ts',
+    file: 'src/core/gossip/incarnation.ts',
     search: 'terminatedIncarnation.hasLeft ||',
     replace: '',
     why: 'A node that left returns with another life.',
-    tests: ['src/gossip/tombstones.test.ts'],
+    tests: ['src/core/gossip/tombstones.test.ts'],
   },
   {
     name: 'condemned-node-accepts-its-death',
-    file: 'src/gossip/local-node.ts',
+    file: 'src/core/gossip/local-node.ts',
     search:
       "reportedEntry.liveness === 'dead' && reportedEntry.refutationCount === refutationCount",
     replace: 'false',
     why: 'A node that was unreachable for a minute never returns.',
-    tests: ['src/gossip/local-node.test.ts'],
+    tests: ['src/core/gossip/local-node.test.ts'],
   },
   {
     name: 'delta-applied-beyond-a-gap',
-    file: 'src/gossip/node-state.ts',
+    file: 'src/core/gossip/node-state.ts',
     search: 'delta.toVersion <= this.lastVersion || delta.fromVersion > this.lastVersion',
     replace: 'delta.toVersion <= this.lastVersion',
     why: 'A lost packet permanently removes endpoints from copies.',
-    tests: ['src/gossip/node-state.test.ts'],
+    tests: ['src/core/gossip/node-state.test.ts'],
   },
   {
     name: 'snapshot-keeps-old-keys',
-    file: 'src/gossip/node-state.ts',
+    file: 'src/core/gossip/node-state.ts',
     search: 'for (const { key } of removedEntries) this.drop(key)',
     replace: '',
     why: 'Endpoints that were removed while a node was unreachable stay in its table.',
-    tests: ['src/gossip/node-state.test.ts'],
+    tests: ['src/core/gossip/node-state.test.ts'],
   },
   {
     name: 'old-proofs-accepted',
-    file: 'src/gossip/address-validator.ts',
+    file: 'src/core/gossip/address-validator.ts',
     search: 'echoedProof === this.hash(address, epoch - 1)',
     replace:
       'echoedProof === this.hash(address, epoch - 1) || echoedProof ' +
       '=== this.hash(address, epoch - 2)',
     why: 'An old recorded packet is accepted when it is replayed.',
-    tests: ['src/gossip/address-validator.test.ts'],
+    tests: ['src/core/gossip/address-validator.test.ts'],
   },
   {
     name: 'unreachable-nodes-not-asked',
-    file: 'src/gossip/rejoin-scheduler.ts',
+    file: 'src/core/gossip/rejoin-scheduler.ts',
     search: ".filter((peer) => peer.status === 'unreachable')",
     replace: '.filter(() => false)',
     why: 'A node whose silence ends is found again only through the join addresses.',
@@ -266,23 +266,23 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'id-taken-from-a-living-node',
-    file: 'src/gossip/id-claim.ts',
+    file: 'src/core/gossip/id-claim.ts',
     search: 'if (this.getHolder(nowMs) !== undefined) return false',
     replace: '',
     why: 'A node that starts with an id in use takes the other one out of routing.',
-    tests: ['src/gossip/id-claim.test.ts'],
+    tests: ['src/core/gossip/id-claim.test.ts'],
   },
   {
     name: 'younger-node-keeps-the-id',
-    file: 'src/gossip/local-node.ts',
+    file: 'src/core/gossip/local-node.ts',
     search: 'if (isOlder) return',
     replace: '',
     why: 'Two nodes with one id alternate after a partition, and neither leaves.',
-    tests: ['src/gossip/local-node.test.ts'],
+    tests: ['src/core/gossip/local-node.test.ts'],
   },
   {
     name: 'dead-node-keeps-the-id',
-    file: 'src/gossip/id-claim.ts',
+    file: 'src/core/gossip/id-claim.ts',
     search: "liveness === 'alive' && heartbeat > 0",
     replace: "liveness === 'alive'",
     why: 'The replacement of a killed node never starts while the old one is remembered.',

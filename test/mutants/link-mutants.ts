@@ -6,7 +6,7 @@ const tests = ['test/system/access/share-links.test.ts']
 export const LINK_MUTANTS: readonly Mutant[] = [
   {
     name: 'link-is-bearer-token',
-    file: 'src/auth/port-gate.ts',
+    file: 'src/io/auth/port-gate.ts',
     search: 'outcome.grant?.link === undefined',
     replace: 'true',
     why: 'Whoever has a link reads the admin port and opens TCP connections.',
@@ -14,7 +14,7 @@ export const LINK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'any-token-is-link',
-    file: 'src/auth/proxy-gate.ts',
+    file: 'src/io/auth/proxy-gate.ts',
     search: 'grant.link !== normalizeHost(host)',
     replace: 'false',
     why: 'Ordinary tokens work in URLs, and links at any host.',
@@ -22,7 +22,7 @@ export const LINK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'link-outlives-key',
-    file: 'src/auth/revoked-tokens.ts',
+    file: 'src/io/auth/revoked-tokens.ts',
     search: 'grant.keyLease?.isWithdrawn === true',
     replace: 'false',
     why: 'The WebSockets of forged links stay open after the leaked key was removed.',
@@ -30,7 +30,7 @@ export const LINK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'link-serves-siblings',
-    file: 'src/server/access/share-links.ts',
+    file: 'src/server/ingress/access/share-links.ts',
     search: '!mayUseAmbientCredentials(method, headers, getOrigin(check), { allowsFrames })',
     replace: 'false',
     why: "The page of one preview uses the visitor's session at another.",
@@ -46,7 +46,7 @@ export const LINK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'link-reaches-service',
-    file: 'src/server/edge/link-tokens.ts',
+    file: 'src/server/ingress/edge/link-tokens.ts',
     search: 'return { target, headers, linkTokens',
     replace: 'return { ...head, linkTokens',
     why: 'Services and logs get the token of a link.',

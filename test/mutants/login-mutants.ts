@@ -44,11 +44,11 @@ export const LOGIN_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'metadata-of-any-issuer',
-    file: 'src/auth/issuer-metadata.ts',
+    file: 'src/io/auth/issuer-metadata.ts',
     search: 'getIssuerVariants(href).includes(new URL(actual).href)',
     replace: 'true',
     why: 'One issuer passes for another.',
-    tests: ['src/auth/issuer-metadata.test.ts'],
+    tests: ['src/io/auth/issuer-metadata.test.ts'],
   },
   {
     name: 'cached-session-valid-anywhere',
@@ -68,7 +68,7 @@ export const LOGIN_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'unverified-email-trusted',
-    file: 'src/auth/caller-settings.ts',
+    file: 'src/io/auth/caller-settings.ts',
     search: "verifiedClaim === 'true'",
     replace: 'true',
     why: "A user who enters another's address at the provider gets that person's access.",

@@ -6,7 +6,7 @@ const NEIGHBOURS = ['test/session-isolation.test.ts']
 export const NEIGHBOUR_MUTANTS: readonly Mutant[] = [
   {
     name: 'late-frames-flood',
-    file: 'src/yamux/session.ts',
+    file: 'src/core/yamux/session.ts',
     search: 'if (!this.streams.lateFrames.tryConsume(isData ? length : 0, this.streams.nowMs))',
     replace: '',
     why: 'Clients that cancel downloads of small pieces get the agent banned.',
@@ -14,7 +14,7 @@ export const NEIGHBOUR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'small-payloads-flood',
-    file: 'src/yamux/session.ts',
+    file: 'src/core/yamux/session.ts',
     search: ' && bytes.length !== this.decoder.remainingPayloadBytes',
     replace: '',
     why: 'A service that writes small pieces ends the tunnel of a Go agent.',
@@ -22,7 +22,7 @@ export const NEIGHBOUR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'cancellations-of-clients-flood',
-    file: 'src/yamux/session.ts',
+    file: 'src/core/yamux/session.ts',
     search: '? !this.hasClosed',
     replace: '? this.checkFloodLimit(kind)',
     why: 'A client that cancels many requests ends the tunnel.',
@@ -30,7 +30,7 @@ export const NEIGHBOUR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'tiny-frames-reset',
-    file: 'src/yamux/mux-stream.ts',
+    file: 'src/core/yamux/mux-stream.ts',
     search:
       'if (isBehind) this.coalescer ??= new ChunkCoalescer(TINY_FRAME_BYTES, TINY_FRAMES_MAX)',
     replace:
@@ -49,7 +49,7 @@ export const NEIGHBOUR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'shared-http2-floods',
-    file: 'src/http2/flood-guard.ts',
+    file: 'src/core/http2/flood-guard.ts',
     search: 'if (this.isShared && CLIENT_TRIGGERED_KINDS.has(kind)) return true',
     replace: '',
     why: 'One client ends the connection of a proxy, or the one to a service, for all.',
@@ -57,19 +57,19 @@ export const NEIGHBOUR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'small-pieces-not-joined',
-    file: 'src/mux/frame-batch.ts',
+    file: 'src/io/mux/frame-batch.ts',
     search: 'const COALESCE_BYTES_MAX = 256',
     replace: 'const COALESCE_BYTES_MAX = 0',
     why: 'Nodes and agents of 0.3.0 take the frames of one client for a flood.',
-    tests: ['src/mux/frame-batch.test.ts'],
+    tests: ['src/io/mux/frame-batch.test.ts'],
   },
   {
     name: 'turn-never-ends',
-    file: 'src/net/loop/loop-quota.ts',
+    file: 'src/io/net/loop/loop-quota.ts',
     search: 'if (quota.isExhausted) {',
     replace: 'if (false) {',
     why: 'Costly reads of one client hold up all others.',
-    tests: ['src/net/loop/loop-quota.test.ts'],
+    tests: ['src/io/net/loop/loop-quota.test.ts'],
   },
   {
     name: 'members-are-free',

@@ -1,14 +1,14 @@
 import type { Mutant } from './mutant.ts'
 
-const CORE = 'src/yamux/outage.test.ts'
-const RELAYS = 'src/server/relay/relay-sessions.test.ts'
+const CORE = 'src/core/yamux/outage.test.ts'
+const RELAYS = 'src/server/cluster/relay/relay-sessions.test.ts'
 const SYSTEM = 'test/system/routing/outages.test.ts'
 
 /** Mutants in what tunnels and relay sessions do while their peer is silent. */
 export const OUTAGE_MUTANTS: readonly Mutant[] = [
   {
     name: 'silence-ends-at-any-pong',
-    file: 'src/yamux/session.ts',
+    file: 'src/core/yamux/session.ts',
     search: 'value === OUTAGE_PING && this.isUnresponsive',
     replace: 'this.isUnresponsive',
     why: 'A node takes back a tunnel whose GoAway is still on its way: events flap.',
@@ -16,7 +16,7 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'retry-after-lost-access',
-    file: 'src/server/routing/attempts.ts',
+    file: 'src/server/proxy/routing/attempts.ts',
     search: '    this.rejection = rejection\n',
     replace: '',
     why: 'The request of a revoked caller reaches a service after an outage.',
@@ -24,7 +24,7 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'silence-without-end',
-    file: 'src/yamux/session.ts',
+    file: 'src/core/yamux/session.ts',
     search: ' && nowMs - this.unresponsiveSinceMs < this.outageTimeoutMs',
     replace: '',
     why: 'The streams of a dead link are kept for ever.',
@@ -32,7 +32,7 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'deadlines-during-silence',
-    file: 'src/yamux/session.ts',
+    file: 'src/core/yamux/session.ts',
     search: '!this.isUnresponsive && nowMs - this.resumedAtMs',
     replace: 'nowMs - this.resumedAtMs',
     why: 'Streams are reset after a minute of an outage.',
@@ -40,7 +40,7 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'silent-sessions-strain',
-    file: 'src/yamux/keep-alive.ts',
+    file: 'src/core/yamux/keep-alive.ts',
     search: "if (this.isDead) return 'dead'",
     replace: '',
     why: 'Fifty silent tunnels slow down the keep-alive of all others.',
@@ -56,7 +56,7 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'silent-owner-takes-late-streams',
-    file: 'src/server/relay/relay-sessions.ts',
+    file: 'src/server/cluster/relay/relay-sessions.ts',
     search: 'onUnresponsive(): void {\n    this.conn.goAway()',
     replace: 'onUnresponsive(): void {',
     why: 'The same between nodes.',
@@ -64,7 +64,7 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'silence-cuts-a-post',
-    file: 'src/server/routing/attempts.ts',
+    file: 'src/server/proxy/routing/attempts.ts',
     search: "this.state === 'waiting' && this.isRetryable(error)",
     replace: "this.state === 'waiting'",
     why: 'A request that cannot be repeated gets a 502 although its tunnel may be back.',
@@ -72,7 +72,7 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'silence-cuts-a-relayed-upload',
-    file: 'src/server/relay/first-response.ts',
+    file: 'src/server/cluster/relay/first-response.ts',
     search: 'isReplayable && isIdempotent',
     replace: 'isIdempotent',
     why: 'A relayed PUT that is too long to be repeated gets a 502.',

@@ -6,7 +6,7 @@ const tests = ['test/system/routing/host-paths.test.ts']
 export const PATH_MUTANTS: readonly Mutant[] = [
   {
     name: 'odd-path-goes-to-neighbour',
-    file: 'src/server/hosts/host-paths.ts',
+    file: 'src/server/ingress/hosts/host-paths.ts',
     search: "if (match === 'no') continue",
     replace: "if (match !== 'yes') continue",
     why: 'A public endpoint serves another spelling of the path of a private one.',
@@ -14,7 +14,7 @@ export const PATH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rules-judge-prefixed-path',
-    file: 'src/server/access/access-control.ts',
+    file: 'src/server/ingress/access/access-control.ts',
     search: 'mount ? toMountedRequest(request, mount) : request',
     replace: 'request',
     why: 'A rule for /admin misses /api/admin, which its service gets as /admin.',
@@ -22,7 +22,7 @@ export const PATH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'session-beside-public-endpoint',
-    file: 'src/server/access/access-control.ts',
+    file: 'src/server/ingress/access/access-control.ts',
     search: '!hosts.hasPathRules',
     replace: 'true',
     why: 'The scripts of a public endpoint use the sessions of its neighbours.',
@@ -30,7 +30,7 @@ export const PATH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'destination-not-checked',
-    file: 'src/http/path-headers.ts',
+    file: 'src/core/http/path-headers.ts',
     search: 'if (!hasResourceHeaders(headers)) return []',
     replace: 'return []',
     why: 'A WebDAV COPY overwrites a file outside the open path.',

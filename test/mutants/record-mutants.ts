@@ -3,15 +3,15 @@ import type { Mutant } from './mutant.ts'
 const SIM = 'test/long-running/sim/records.test.ts'
 const BACKEND = 'test/infrastructure/record-backend.test.ts'
 const TABLES = 'test/infrastructure/database-tables.test.ts'
-const STORE = 'src/server/records/record-store.test.ts'
-const HISTORY = 'src/server/records/replication/history.test.ts'
-const CLOCK = 'src/server/records/replication/cluster-clock.test.ts'
+const STORE = 'src/server/state/records/record-store.test.ts'
+const HISTORY = 'src/server/state/records/replication/history.test.ts'
+const CLOCK = 'src/server/state/records/replication/cluster-clock.test.ts'
 
 /** Mutants in the shared records. */
 export const RECORD_MUTANTS: readonly Mutant[] = [
   {
     name: 'write-not-awaited',
-    file: 'src/server/records/consensus/embedded-backend.ts',
+    file: 'src/server/state/records/consensus/embedded-backend.ts',
     search: 'replicator.push(records),',
     replace: '{ isSaved: false, missing: [] },',
     why: 'A revocation is acknowledged, and ends with its node.',
@@ -19,7 +19,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'missing-node-not-named',
-    file: 'src/server/records/replication/record-replicator.ts',
+    file: 'src/server/state/records/replication/record-replicator.ts',
     search: 'missingNodes.push({ id, error: describeError(error) })',
     replace: '',
     why: 'The response says that all nodes enforce a write which one lacks.',
@@ -27,7 +27,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'no-hand-over',
-    file: 'src/server/records/record-store.ts',
+    file: 'src/server/state/records/record-store.ts',
     search: 'if (this.isReplicating) await this.replicator.handOver()',
     replace: '',
     why: 'Writes from a partition end with the node that stops behind it.',
@@ -35,7 +35,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'unsaved-write-acknowledged',
-    file: 'src/server/records/consensus/embedded-backend.ts',
+    file: 'src/server/state/records/consensus/embedded-backend.ts',
     search: '!durable && !isSaved',
     replace: 'false',
     why: 'A full disk goes unnoticed until all nodes have stopped.',
@@ -43,15 +43,15 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'failed-save-not-repeated',
-    file: 'src/server/records/disk/record-saver.ts',
+    file: 'src/server/state/records/disk/record-saver.ts',
     search: 'this.isFailing || this.isRetryNeeded || sinceAttemptMs >= TIMESTAMP_INTERVAL_MS',
     replace: 'sinceAttemptMs >= TIMESTAMP_INTERVAL_MS',
     why: 'A disk that was full for a moment lacks records for an hour.',
-    tests: ['src/server/records/disk/record-saver.test.ts'],
+    tests: ['src/server/state/records/disk/record-saver.test.ts'],
   },
   {
     name: 'older-digests-not-pulled',
-    file: 'src/server/records/replication/record-replicator.ts',
+    file: 'src/server/state/records/replication/record-replicator.ts',
     search: 'isNewer || count % DIGEST_MISMATCH_TICKS === 0',
     replace: 'isNewer',
     why: 'After a partition, the side with the newest write never learns of the others.',
@@ -59,7 +59,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'version-by-clock-alone',
-    file: 'src/server/records/store/record-set.ts',
+    file: 'src/server/state/records/store/record-set.ts',
     search: 'const counter = Math.max(',
     replace: 'const counter = nowMs || Math.max(',
     why: 'A write on a node whose clock is behind loses against the record that it replaces.',
@@ -67,7 +67,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'forgotten-deletion-in-log',
-    file: 'src/server/records/store/replica.ts',
+    file: 'src/server/state/records/store/replica.ts',
     search: 'this.set.merge(records, 0, false)',
     replace: 'this.set.merge(records, this.nowMs, false)',
     why: 'A crash and a long stop bring back a deleted tenant.',
@@ -75,7 +75,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'start-counts-as-agreement',
-    file: 'src/server/records/replication/local-history.ts',
+    file: 'src/server/state/records/replication/local-history.ts',
     search: '(savedHistory.agreedAtMs ?? savedAtMs)',
     replace: 'savedAtMs',
     why: 'A node that was away for months revives deleted records at its second start.',
@@ -83,7 +83,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'brief-meeting-counts',
-    file: 'src/server/records/replication/history.ts',
+    file: 'src/server/state/records/replication/history.ts',
     search: 'nowMs - lastSyncMs > SYNC_TOLERANCE_MS && !hasStayedConnected',
     replace: 'false',
     why: 'Two old nodes that see each other for a minute revive deleted records.',
@@ -91,7 +91,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'own-writes-dropped',
-    file: 'src/server/records/replication/history.ts',
+    file: 'src/server/state/records/replication/history.ts',
     search: 'isOrderStale && coversVersion(getReplacedVersions(reference, nowMs), record)',
     replace: 'isOrderStale',
     why: 'A node that ran alone loses what it acknowledged meanwhile.',
@@ -99,7 +99,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'counter-goes-back',
-    file: 'src/server/records/replication/local-history.ts',
+    file: 'src/server/state/records/replication/local-history.ts',
     search: 'agreedAtMs, lastCounter + 1)',
     replace: 'agreedAtMs)',
     why: 'After a fast clock, what a node wrote alone passes for deleted.',
@@ -107,7 +107,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'late-deletion-not-renewed',
-    file: 'src/server/records/store/record-set.ts',
+    file: 'src/server/state/records/store/record-set.ts',
     search: 'isLate ? extendRetention(incomingRecord, nowMs) : incomingRecord',
     replace: 'incomingRecord',
     why: 'A deletion of a node that was away is forgotten before all have seen it.',
@@ -115,7 +115,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'deletions-forgotten-alone',
-    file: 'src/server/records/store/replica.ts',
+    file: 'src/server/state/records/store/replica.ts',
     search: 'changedRecords.length > 0 && shouldRetainTombstones(history.value, nowMs)',
     replace: 'false',
     why: 'The second of two nodes returns after a month, and revives deleted records.',
@@ -123,7 +123,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lone-node-as-witness',
-    file: 'src/server/records/replication/history.ts',
+    file: 'src/server/state/records/replication/history.ts',
     search: 'if (reference.isLone === true) return false',
     replace: '',
     why: 'A node that never was in the cluster erases its records.',
@@ -131,7 +131,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'purge-by-the-clock',
-    file: 'src/server/records/store/replica.ts',
+    file: 'src/server/state/records/store/replica.ts',
     search:
       'if (history.gcWatermarkMs > this.lastPurgeWatermarkMs) set.purge(history.gcWatermarkMs)',
     replace: 'set.purge(nowMs)',
@@ -140,7 +140,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'own-clock-in-versions',
-    file: 'src/server/records/replication/local-history.ts',
+    file: 'src/server/state/records/replication/local-history.ts',
     search: 'return earliestMs >= (this.value.agreedAtMs ?? 0) ? earliestMs : latestMs',
     replace: 'return this.options.timers.wallClockMs()',
     why: 'A write of a fast node wins against the others for years.',
@@ -148,7 +148,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'revocation-refused-for-a-clock',
-    file: 'src/server/records/record-store.ts',
+    file: 'src/server/state/records/record-store.ts',
     search: 'isTimeDependent && !revokesAccess &&',
     replace: 'isTimeDependent &&',
     why: 'A stolen token stays valid because a clock is wrong.',
@@ -156,7 +156,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'new-node-as-witness',
-    file: 'src/server/records/replication/history.ts',
+    file: 'src/server/state/records/replication/history.ts',
     search: 'otherAbsence === undefined || reference.sinceMs > otherAbsence.fromMs',
     replace: 'otherAbsence === undefined',
     why: 'A new node vouches for the deleted records of one that was off for a month.',
@@ -164,43 +164,43 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'unreadable-write-acknowledged',
-    file: 'src/server/records/store/stored-record.ts',
+    file: 'src/server/state/records/store/stored-record.ts',
     search: 'if (storedRecord !== undefined) return storedRecord',
     replace: 'if (error === undefined) return record',
     why: 'A write is acknowledged, and stops the next start.',
-    tests: ['src/server/records/store/stored-record.test.ts'],
+    tests: ['src/server/state/records/store/stored-record.test.ts'],
   },
   {
     name: 'rounded-time-loses',
-    file: 'src/server/records/store/record.ts',
+    file: 'src/server/state/records/store/record.ts',
     search: 'roundedRecord === undefined || supersedes(roundedRecord, parsed as never)',
     replace: 'true',
     why: 'A node of an older release keeps its version, and nodes pull for ever.',
-    tests: ['src/server/records/store/stored-record.test.ts'],
+    tests: ['src/server/state/records/store/stored-record.test.ts'],
   },
   {
     name: 'batch-exceeds-budget',
-    file: 'src/server/records/store/record-set.ts',
+    file: 'src/server/state/records/store/record-set.ts',
     search: 'addedCount += 1',
     replace: 'addedCount = 1',
     why: 'One batch takes a kind beyond its budget.',
-    tests: ['src/server/records/store/stored-record.test.ts'],
+    tests: ['src/server/state/records/store/stored-record.test.ts'],
   },
   {
     name: 'log-checksum-ignored',
-    file: 'src/server/records/disk/record-files.ts',
+    file: 'src/server/state/records/disk/record-files.ts',
     search: ' || hasBadChecksum',
     replace: '',
     why: 'A changed digit in the log changes a record.',
-    tests: ['src/server/records/disk/record-files.test.ts'],
+    tests: ['src/server/state/records/disk/record-files.test.ts'],
   },
   {
     name: 'missing-log-line-ignored',
-    file: 'src/server/records/disk/record-files.ts',
+    file: 'src/server/state/records/disk/record-files.ts',
     search: 'entry.line !== index + 1',
     replace: 'false',
     why: 'A node begins without a line from the middle of its log.',
-    tests: ['src/server/records/disk/record-files.test.ts'],
+    tests: ['src/server/state/records/disk/record-files.test.ts'],
   },
   {
     name: 'living-owner-ignored',
@@ -212,7 +212,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'damaged-log-skipped',
-    file: 'src/server/records/disk/record-files.ts',
+    file: 'src/server/state/records/disk/record-files.ts',
     search: 'json === undefined && index === lines.length - 1',
     replace: 'json === undefined',
     why: 'A node begins without a revocation from the middle of its log.',
@@ -220,7 +220,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'tables-of-any-cluster',
-    file: 'src/server/database/database.ts',
+    file: 'src/server/state/database/database.ts',
     search:
       'if (!this.schemaIssues.includes(NO_OWNER_ISSUE)) await ' +
       'claimTables(client, this.fingerprints)',
@@ -230,7 +230,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'dump-overwrites-later-rows',
-    file: 'src/server/database/table-triggers.ts',
+    file: 'src/server/state/database/table-triggers.ts',
     search: "AND ${extractCounterSql('record')} < ${extractCounterSql('NEW.record')}",
     replace: '',
     why: 'A restore beside running nodes puts older versions into the table.',
@@ -238,7 +238,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'channel-binding-not-enforced',
-    file: 'src/server/database/connect.ts',
+    file: 'src/server/state/database/connect.ts',
     search: "values.channel_binding === 'require' && !hasChannelBinding",
     replace: 'false',
     why: 'A server in the middle gets the password by asking for it.',
@@ -246,7 +246,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'row-written-blindly',
-    file: 'src/server/records/postgres/record-table.ts',
+    file: 'src/server/state/records/postgres/record-table.ts',
     search: 'WHERE held.revision <= $2',
     replace: '',
     why: 'Two nodes get the same lease from PostgreSQL.',
@@ -254,7 +254,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'coordinator-does-not-compare',
-    file: 'src/server/records/consensus/embedded-backend.ts',
+    file: 'src/server/state/records/consensus/embedded-backend.ts',
     search: 'this.hasChanged(record, seen) ? null',
     replace: 'false ? null',
     why: 'Two nodes get the same lease from the coordinating node.',
@@ -262,7 +262,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restored-database-not-noticed',
-    file: 'src/server/records/postgres/database-backend.ts',
+    file: 'src/server/state/records/postgres/database-backend.ts',
     search: 'if (isReset) this.markUnconfirmed([...replica.set.all()])',
     replace: '',
     why: 'A revocation that a failover has lost lapses with the next stop of all nodes.',

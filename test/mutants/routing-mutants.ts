@@ -1,20 +1,20 @@
 import type { Mutant } from './mutant.ts'
 
-const TABLE = 'src/cluster/cluster-table.test.ts'
-const RELAY_SESSIONS = 'src/server/relay/relay-sessions.test.ts'
-const NODE_CALLS = 'src/server/rpc/node-calls.test.ts'
+const TABLE = 'src/core/routing-table/cluster-table.test.ts'
+const RELAY_SESSIONS = 'src/server/cluster/relay/relay-sessions.test.ts'
+const NODE_CALLS = 'src/server/cluster/rpc/node-calls.test.ts'
 const NODE_PARTS = 'src/server/node/primary-components.test.ts'
-const LISTENER_ROUTER = 'src/server/routing/listener-router.test.ts'
-const REGISTRY = 'src/server/upstreams/registry.test.ts'
+const LISTENER_ROUTER = 'src/server/proxy/routing/listener-router.test.ts'
+const REGISTRY = 'src/server/base/upstreams/registry.test.ts'
 const DISAPPEARED_CLIENTS = 'test/system/tcp/tcp-disappeared-clients.test.ts'
 const NETWORKS = 'test/system/agent/networks.test.ts'
-const PACED = 'src/server/upstreams/throttled-upstream.test.ts'
+const PACED = 'src/server/base/upstreams/throttled-upstream.test.ts'
 
 /** Mutants in the routing table, relay sessions and tunnels. */
 export const ROUTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'relayed-stream-names-its-target',
-    file: 'src/server/upstreams/open-stream.ts',
+    file: 'src/server/base/upstreams/open-stream.ts',
     search: '(upstream.canDialTargets === true) !== hasTarget',
     replace: 'upstream.canDialTargets !== true && hasTarget',
     why: 'The first bytes of a client name its target, whatever its token permits.',
@@ -22,7 +22,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'relay-drops-verified-caller',
-    file: 'src/server/routing/router.ts',
+    file: 'src/server/proxy/routing/router.ts',
     search: 'node.relayVersion >= CALLER_VERSION',
     replace: 'false',
     why: "The agent's log does not name the caller of a relayed request.",
@@ -30,7 +30,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'expired-entry-still-allows',
-    file: 'src/net/limits/allow-list.ts',
+    file: 'src/io/net/limits/allow-list.ts',
     search: 'nowMs < expiresAtMs',
     replace: 'true',
     why: 'Temporary access never ends.',
@@ -94,7 +94,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'unreachable-nodes-routed-to',
-    file: 'src/cluster/cluster-table.ts',
+    file: 'src/core/routing-table/cluster-table.ts',
     search: "return node !== this.localRecord && node.status === 'reachable'",
     replace: 'return node !== this.localRecord',
     why: 'Requests go to nodes that are gone, and wait for a timeout.',
@@ -102,7 +102,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'own-node-routed-to',
-    file: 'src/cluster/cluster-table.ts',
+    file: 'src/core/routing-table/cluster-table.ts',
     search: "return node !== this.localRecord && node.status === 'reachable'",
     replace: "return node.status === 'reachable'",
     why: 'A node relays a request to itself.',
@@ -110,7 +110,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'suspended-nodes-not-passed-over',
-    file: 'src/cluster/cluster-table.ts',
+    file: 'src/core/routing-table/cluster-table.ts',
     search: 'if (this.ejections.isEjected(id, nowMs)) return false',
     replace: '',
     why: 'Requests still go to a node whose relay session has just failed.',
@@ -118,7 +118,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'tried-nodes-tried-again',
-    file: 'src/cluster/cluster-table.ts',
+    file: 'src/core/routing-table/cluster-table.ts',
     search: '.filter((node) => !triedNodes.has(node.id))',
     replace: '.filter((node) => !triedNodes.has(` ${node.id}`))',
     why: 'A request is sent to the node that refused it a moment ago.',
@@ -126,7 +126,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'busy-node-chosen',
-    file: 'src/cluster/cluster-table.ts',
+    file: 'src/core/routing-table/cluster-table.ts',
     search: 'this.getLoad(secondPick, routeKey) < this.getLoad(firstPick, routeKey)',
     replace: 'this.getLoad(secondPick, routeKey) > this.getLoad(firstPick, routeKey)',
     why: 'The slowest node gets the most requests.',
@@ -134,7 +134,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'tls-endpoints-of-left-node-kept',
-    file: 'src/cluster/cluster-table.ts',
+    file: 'src/core/routing-table/cluster-table.ts',
     search: 'this.tlsEndpoints.clear(node.id)',
     replace: '',
     why: 'Requests for an endpoint that serves HTTP again still get a 421.',
@@ -142,7 +142,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'endpoints-of-left-node-kept',
-    file: 'src/cluster/cluster-table.ts',
+    file: 'src/core/routing-table/cluster-table.ts',
     search: 'if (node !== undefined) this.clearEndpoints(node, nowMs)',
     replace: '',
     why: 'An endpoint whose only node left is not held for its return.',
@@ -150,23 +150,23 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'disappeared-endpoints-not-remembered',
-    file: 'src/cluster/disappeared-endpoints.ts',
+    file: 'src/core/routing-table/disappeared-endpoints.ts',
     search: 'return nowMs <= expiresAtMs ? expiresAtMs : undefined',
     replace: 'return undefined',
     why: 'Each rolling restart of a service fails requests.',
-    tests: [TABLE, 'src/cluster/disappeared-endpoints.test.ts'],
+    tests: [TABLE, 'src/core/routing-table/disappeared-endpoints.test.ts'],
   },
   {
     name: 'rebalance-below-the-average',
-    file: 'src/cluster/rebalance.ts',
+    file: 'src/core/routing-table/rebalance.ts',
     search: 'Math.floor(localCount - average * (1 + threshold))',
     replace: 'Math.floor(localCount - average * (1 - threshold))',
     why: 'Nodes send the same listeners back and forth without end.',
-    tests: ['src/cluster/rebalance.test.ts'],
+    tests: ['src/core/routing-table/rebalance.test.ts'],
   },
   {
     name: 'calls-to-older-nodes',
-    file: 'src/server/rpc/node-calls.ts',
+    file: 'src/server/cluster/rpc/node-calls.ts',
     search: "!node.features.has('node-calls')",
     replace: 'false',
     why: 'A node of an earlier release takes a call for a request and responds with nonsense.',
@@ -174,7 +174,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'changes-without-secret',
-    file: 'src/server/rpc/call-handlers.ts',
+    file: 'src/server/cluster/rpc/call-handlers.ts',
     search: '=== true && !this.options.isAuthenticated',
     replace: '=== true && false',
     why: 'Every host that reaches an open gossip port can act on the node.',
@@ -182,7 +182,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'relay-drain-does-not-wait',
-    file: 'src/server/relay/relay-sessions.ts',
+    file: 'src/server/cluster/relay/relay-sessions.ts',
     search: 'await done',
     replace: 'void done',
     why: 'A node that stops cuts the requests that others relayed to it.',
@@ -190,7 +190,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'relay-drain-says-nothing',
-    file: 'src/server/relay/relay-sessions.ts',
+    file: 'src/server/cluster/relay/relay-sessions.ts',
     search: 'for (const { conn } of this.incomingSessions) conn.goAway()',
     replace: 'this.onDrained?.()',
     why: 'Other nodes continue to relay to a node that stops.',
@@ -198,7 +198,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'relay-drop-does-nothing',
-    file: 'src/server/relay/relay-sessions.ts',
+    file: 'src/server/cluster/relay/relay-sessions.ts',
     search:
       'this.outgoingByPeer.get(nodeId)?.conn.session.markUnresponsive(error, performance.now())',
     replace: 'void [nodeId, error]',
@@ -207,7 +207,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'failed-relay-does-not-suspend',
-    file: 'src/server/relay/relay-sessions.ts',
+    file: 'src/server/cluster/relay/relay-sessions.ts',
     search: 'for (const watcher of this.sessionLostWatchers) watcher(nodeId)',
     replace: 'void nodeId',
     why: 'A node whose relay session broke is not suspended, and fails further requests.',
@@ -231,7 +231,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'relay-session-to-an-old-address',
-    file: 'src/server/relay/relay-sessions.ts',
+    file: 'src/server/cluster/relay/relay-sessions.ts',
     search: 'existingSession.address === peer.gossipAddress &&',
     replace: '',
     why: 'A node that came back at another address is relayed to at the old one.',
@@ -239,7 +239,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'relay-verdict-ignored',
-    file: 'src/server/relay/relay-upstream.ts',
+    file: 'src/server/cluster/relay/relay-upstream.ts',
     search: 'if (this.refusal !== undefined || (bytes[0] !== RelayVerdict.taken && !isPath)) {',
     replace: 'if (this.refusal !== undefined) {',
     why: 'A refusal of the owner reaches the client as an empty response.',
@@ -247,7 +247,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'busiest-tunnel-picked',
-    file: 'src/server/upstreams/registry.ts',
+    file: 'src/server/base/upstreams/registry.ts',
     search: 'if (streamCount >= bestCount) continue',
     replace: 'if (bestUpstream !== undefined && streamCount <= bestCount) continue',
     why: 'All requests pile up on one tunnel.',
@@ -255,7 +255,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'closed-tunnels-picked',
-    file: 'src/server/upstreams/registry.ts',
+    file: 'src/server/base/upstreams/registry.ts',
     search: 'if (!member.canOpenStream || !isEligible(member)) continue',
     replace: 'if (!isEligible(member)) continue',
     why: 'Requests go to tunnels that accept none.',
@@ -263,7 +263,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'tunnel-removed-twice',
-    file: 'src/server/upstreams/registry.ts',
+    file: 'src/server/base/upstreams/registry.ts',
     search: 'isRegistered = false',
     replace: 'isRegistered = true',
     why: 'The advertised number of upstreams is permanently wrong.',
@@ -271,7 +271,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'declining-tunnel-not-suspended',
-    file: 'src/server/upstreams/registry.ts',
+    file: 'src/server/base/upstreams/registry.ts',
     search: 'this.ejections.recordFailure(this.getEjectionKey(upstream), performance.now())',
     replace: '',
     why: 'Every second request goes to an agent whose service is down.',
@@ -279,7 +279,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'credit-granted-while-overdrawn',
-    file: 'src/server/upstreams/throttled-upstream.ts',
+    file: 'src/server/base/upstreams/throttled-upstream.ts',
     search:
       'if (this.bandwidthLimiter.isInDebt) this.bandwidthLimiter.wait(() => this.returnCredit())',
     replace: 'if (this.bandwidthLimiter.isInDebt) this.returnCredit()',
@@ -352,11 +352,11 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'busy-peers-count-as-dead',
-    file: 'src/yamux/keep-alive.ts',
+    file: 'src/core/yamux/keep-alive.ts',
     search: 'this.isAwaitingPong || elapsedMs >= LATE_TICK_MS',
     replace: 'elapsedMs >= LATE_TICK_MS',
     why: 'A node that is late with its pongs loses all tunnels, and their dials keep it late.',
-    tests: ['src/yamux/keep-alive.test.ts'],
+    tests: ['src/core/yamux/keep-alive.test.ts'],
   },
   {
     name: 'disappeared-clients-hold-up-their-node',
@@ -392,7 +392,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'session-sent-to-any-listener',
-    file: 'src/server/routing/listener-router.ts',
+    file: 'src/server/proxy/routing/listener-router.ts',
     search: 'if (upstream !== undefined || selector.requiresSessionListener) return upstream',
     replace: 'if (upstream !== undefined) return upstream',
     why: 'A service gets requests of an MCP session that it did not begin.',
@@ -400,7 +400,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'session-begun-without-a-name',
-    file: 'src/server/routing/listener-router.ts',
+    file: 'src/server/proxy/routing/listener-router.ts',
     search: "if (id === '' && (mode.kind === 'cookie' || mode.kind === 'mcp')) return false",
     replace: '',
     why: 'The next request of the session does not find its listener.',
@@ -408,19 +408,19 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'drained-listener-chosen',
-    file: 'src/cluster/listener-choice.ts',
+    file: 'src/core/routing-table/listener-choice.ts',
     search: 'weight === 0 ? LAST_RESORT_RANK : priority',
     replace: 'priority',
     why: 'An agent that is drained by hand gets new requests.',
-    tests: ['src/cluster/listener-choice.test.ts'],
+    tests: ['src/core/routing-table/listener-choice.test.ts'],
   },
   {
     name: 'canary-gets-all-requests',
-    file: 'src/server/balancing/label-route.ts',
+    file: 'src/server/ingress/balancing/label-route.ts',
     search: '!routes.some((route) => selectsListener(route, listener))',
     replace: 'listener !== undefined',
     why: 'A canary gets requests that did not ask for it.',
-    tests: ['src/server/balancing/label-route.test.ts'],
+    tests: ['src/server/ingress/balancing/label-route.test.ts'],
   },
   {
     name: 'changed-listener-loses-its-sessions',
@@ -432,42 +432,42 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'trace-sent-to-older-nodes',
-    file: 'src/server/routing/router.ts',
+    file: 'src/server/proxy/routing/router.ts',
     search: "requestTrace !== undefined && node.features.has('relays-traces')",
     replace: 'requestTrace !== undefined',
     why: 'A node of an earlier build takes the kind of a recorded request for another one.',
-    tests: ['src/server/routing/router.test.ts'],
+    tests: ['src/server/proxy/routing/router.test.ts'],
   },
   {
     name: 'strangers-choose-what-is-recorded',
-    file: 'src/tracing/sampler.ts',
+    file: 'src/io/tracing/sampler.ts',
     search: 'clientDisagrees && this.trustedCidrs.includes(clientAddress)',
     replace: 'clientDisagrees',
     why: 'Any client can have all of its requests recorded.',
-    tests: ['src/tracing/sampler.test.ts'],
+    tests: ['src/io/tracing/sampler.test.ts'],
   },
   {
     name: 'spans-without-a-limit',
-    file: 'src/tracing/returned-spans.ts',
+    file: 'src/io/tracing/returned-spans.ts',
     search: 'if (line.length > SPAN_LINE_BYTES_MAX) return undefined',
     replace: '',
     why: 'An agent fills the memory of the node behind a response.',
-    tests: ['src/tracing/returned-spans.test.ts'],
+    tests: ['src/io/tracing/returned-spans.test.ts'],
   },
   {
     name: 'workers-that-leave-get-connections',
-    file: 'src/server/workers/connection-dispatcher.ts',
+    file: 'src/server/node/workers/connection-dispatcher.ts',
     search: 'if (worker.pendingHandoff !== undefined || worker.isDraining) continue',
     replace: 'if (worker.pendingHandoff !== undefined) continue',
     why: 'A worker that is replaced gets new clients until it ends, and cuts them.',
-    tests: ['src/server/workers/connection-dispatcher.test.ts'],
+    tests: ['src/server/node/workers/connection-dispatcher.test.ts'],
   },
   {
     name: 'restarts-not-needed',
-    file: 'src/config/reload/changed-settings.ts',
+    file: 'src/io/config/reload/changed-settings.ts',
     search: 'isApplied(reload) ? after[key] : before[key]',
     replace: 'after[key]',
     why: 'A worker that begins later has another cluster secret than the rest of its node.',
-    tests: ['src/config/reload/config-reload.test.ts'],
+    tests: ['src/io/config/reload/config-reload.test.ts'],
   },
 ]

@@ -8,7 +8,7 @@ import { makeStateDir } from '../support/piko/state-directory.ts'
 
 const IMPORTS = `
   import { shapeValidator } from '../std/shape.ts'
-  import { type Calls, createCallHandler, defineCall } from './rpc/call.ts'
+  import { type Calls, createCallHandler, defineCall } from './cluster/rpc/call.ts'
   declare const calls: Calls`
 
 const RELEASED = `
@@ -44,7 +44,7 @@ const COMPATIBLE = [
 
 function readFacts(source: string): string[] {
   const folder = makeStateDir()
-  for (const path of ['src/std/shape.ts', 'src/server/rpc/call.ts'])
+  for (const path of ['package.json', 'src/std/shape.ts', 'src/server/cluster/rpc/call.ts'])
     cpSync(path, join(folder, path))
   writeFileSync(join(folder, 'src/server/feature.ts'), `${IMPORTS}\n${source}`)
   return rpcFacts({ folder })

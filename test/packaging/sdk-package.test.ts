@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import * as sdk from '../../src/sdk/index.ts'
+import * as sdk from '#sdk/index.ts'
 import { RunningProgram } from '../support/piko/running-program.ts'
 import { fetchEndpoint, startNode } from '../support/piko/sdk.ts'
 

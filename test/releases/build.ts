@@ -15,7 +15,7 @@ const ENTRIES = {
   main: /^main\.ts$/,
   run: /^cli\/run\.ts$/,
   commands: /^cli\/commands\.ts$/,
-  section: /^config\/(.*\/)?section\.ts$/,
+  section: /^(io\/)?config\/(.*\/)?section\.ts$/,
   piko: /^(?:sdk|client)\/index\.ts$/,
   'piko/admin': /^(?:sdk|client)\/admin\/index\.ts$/,
 } as const

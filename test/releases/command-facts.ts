@@ -1,5 +1,5 @@
-import type { Command } from '../../src/cli/command.ts'
-import type { getChildren, Section } from '../../src/config/schema/section.ts'
+import type { Command } from '#cli/command.ts'
+import type { getChildren, Section } from '#io/config/schema/section.ts'
 import type { Build } from './build.ts'
 
 /** Up to 0.3.0 the list is a constant, and 0.4.0 exports `loadAllCommands` as `allCommands`. */

@@ -12,7 +12,7 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { UPDATE_STATUS_VARIABLE } from '../../src/protocol/updates.ts'
+import { UPDATE_STATUS_VARIABLE } from '#core/protocol/updates.ts'
 import { startPostgres } from '../support/servers/database-server.ts'
 import { eventually } from '../support/runner/eventually.ts'
 import { send } from '../support/http/http-client.ts'

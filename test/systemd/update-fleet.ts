@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
 import { join } from 'node:path'
-import { VERSION } from '../../src/std/version.ts'
+import { VERSION } from '#std/version.ts'
 import { relabelBundle } from '../support/piko/releases.ts'
 import { startShared } from '../support/runner/clean-up.ts'
 import { eventually } from '../support/runner/eventually.ts'

@@ -1,4 +1,4 @@
-import { FAILURE_OUTCOMES } from '../../../src/server/proxy/request-outcome.ts'
+import { FAILURE_OUTCOMES } from '#server/proxy/request-outcome.ts'
 import { graphPanel, heatmapPanel, statPanel } from './panels.ts'
 import { buildPikoDashboard } from './piko-dashboard.ts'
 import { quantile, rate, series, sumBy, topTen } from './queries.ts'

@@ -1,4 +1,4 @@
-import type { RawHeaders } from '../../http/headers.ts'
+import type { RawHeaders } from '#core/http/headers.ts'
 
 /** How much of each body is kept. The bodies of 100 requests and responses take 12.5 MiB. */
 export const BODY_BYTES_MAX = 64 * 1024

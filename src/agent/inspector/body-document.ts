@@ -1,10 +1,10 @@
-import { headerValue, type RawHeaders } from '../../http/headers.ts'
+import { headerValue, type RawHeaders } from '#core/http/headers.ts'
 import {
   decompress,
   getContentCoding,
   type RecordedBody,
   toTextOrBase64,
-} from '../../net/http/body-decoding.ts'
+} from '#io/net/http/body-decoding.ts'
 import { BODY_BYTES_MAX, type BodyCopy } from './body-copy.ts'
 import { decodeFormFields, type FormField } from './form-fields.ts'
 

@@ -1,6 +1,6 @@
-import { headerValue } from '../../http/headers.ts'
-import { hasSecretValue } from '../../log/header-log-filter.ts'
-import { formatHostPort } from '../../std/host-port.ts'
+import { headerValue } from '#core/http/headers.ts'
+import { hasSecretValue } from '#io/log/header-log-filter.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { getRecordingGap, toServiceHead } from './replay.ts'
 import type { Destination, RecordedRequest } from './request-history.ts'
 

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { decodeLatin1 } from '../../net/http/latin1.ts'
+import { decodeLatin1 } from '#io/net/http/latin1.ts'
 import { ExchangeCapture } from './exchange-capture.ts'
 
 function begin({ status = 200, headers = [], framing = { kind: 'chunked' } } = {}) {

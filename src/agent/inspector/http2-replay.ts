@@ -1,11 +1,11 @@
 import type { Socket } from 'node:net'
-import type { RawHeaders } from '../../http/headers.ts'
-import { withoutHopByHop } from '../../http/hop-by-hop.ts'
-import type { RequestHead } from '../../http1/head/head-parser.ts'
-import { Http2Error } from '../../net/pool/http2-error.ts'
-import { toHttp1ResponseHead, toHttp2RequestHead } from '../../net/pool/http2-heads.ts'
-import { startHttp2Client } from '../../net/pool/http2-status.ts'
-import { assert } from '../../std/assert.ts'
+import type { RawHeaders } from '#core/http/headers.ts'
+import { withoutHopByHop } from '#core/http/hop-by-hop.ts'
+import type { RequestHead } from '#core/http1/head/head-parser.ts'
+import { Http2Error } from '#io/net/pool/http2-error.ts'
+import { toHttp1ResponseHead, toHttp2RequestHead } from '#io/net/pool/http2-heads.ts'
+import { startHttp2Client } from '#io/net/pool/http2-status.ts'
+import { assert } from '#std/assert.ts'
 import type { BodyCopy } from './body-copy.ts'
 
 /** The response to a replay, filled in as it arrives. */

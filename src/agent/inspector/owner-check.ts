@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import { type Socket, SocketAddress } from 'node:net'
 import { endianness, release } from 'node:os'
-import type { HostPort } from '../../std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 
 /** The kernel lists sockets a page at a time, and may skip one while others close. */
 const LOOKUPS_MAX = 3

@@ -1,8 +1,8 @@
 import { isUtf8 } from 'node:buffer'
-import { headerValue, type RawHeaders, withoutHeader } from '../../http/headers.ts'
-import { parseRequestHead } from '../../http1/head/head-parser.ts'
-import { HttpViolation } from '../../http1/head/violation.ts'
-import { hasSecretValue } from '../../log/header-log-filter.ts'
+import { headerValue, type RawHeaders, withoutHeader } from '#core/http/headers.ts'
+import { parseRequestHead } from '#core/http1/head/head-parser.ts'
+import { HttpViolation } from '#core/http1/head/violation.ts'
+import { hasSecretValue } from '#io/log/header-log-filter.ts'
 import { BODY_BYTES_MAX, BodyCopy } from './body-copy.ts'
 import type { RecordedRequest } from './request-history.ts'
 

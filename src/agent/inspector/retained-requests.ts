@@ -1,5 +1,5 @@
-import { headerValue, type RawHeaders } from '../../http/headers.ts'
-import type { RequestHead } from '../../http1/head/head-parser.ts'
+import { headerValue, type RawHeaders } from '#core/http/headers.ts'
+import type { RequestHead } from '#core/http1/head/head-parser.ts'
 
 /** Number of finished requests that the agent keeps, and of pending requests that it lists. */
 export const REQUESTS_MAX = 100

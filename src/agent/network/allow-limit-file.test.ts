@@ -1,7 +1,7 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { LogWatch } from '../../../test/support/piko/log-watch.ts'
-import { settingsFile } from '../../../test/support/piko/piko.ts'
+import { LogWatch } from '#test/support/piko/log-watch.ts'
+import { settingsFile } from '#test/support/piko/piko.ts'
 import { AllowLimitFile } from './allow-limit-file.ts'
 import { selectLimits } from './allow-limits.ts'
 

@@ -1,7 +1,7 @@
-import type { Environment } from '../../config/read/expand-env.ts'
-import { FileWatch } from '../../config/reload/file-watch.ts'
-import type { FileError } from '../../config/schema/read-text.ts'
-import type { Logger } from '../../log/logger.ts'
+import type { Environment } from '#io/config/read/expand-env.ts'
+import { FileWatch } from '#io/config/reload/file-watch.ts'
+import type { FileError } from '#io/config/schema/read-text.ts'
+import type { Logger } from '#io/log/logger.ts'
 import { type EndpointAllowlist, readAllowLimitFile } from './read-allow-limit-file.ts'
 
 export interface AllowLimitFileOptions {

@@ -1,5 +1,5 @@
-import { path } from '../../config/schema/file-fields.ts'
-import type { Diagnostic, LoadContext } from '../../config/schema/section.ts'
+import { path } from '#io/config/schema/file-fields.ts'
+import type { Diagnostic, LoadContext } from '#io/config/schema/section.ts'
 import { readAllowLimitFile } from './read-allow-limit-file.ts'
 
 export const allowLimitFile = path({

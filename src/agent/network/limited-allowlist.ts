@@ -1,9 +1,5 @@
-import {
-  AllowList,
-  getAllowEntryExpiry,
-  intersectAllowEntries,
-} from '../../net/limits/allow-list.ts'
-import type { HostPort } from '../../std/host-port.ts'
+import { AllowList, getAllowEntryExpiry, intersectAllowEntries } from '#io/net/limits/allow-list.ts'
+import type { HostPort } from '#std/host-port.ts'
 
 /** An additional allowlist that a target must pass. */
 export interface AllowLimit {

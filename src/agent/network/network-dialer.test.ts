@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { SocketDialer } from '../../net/socket/socket-dialer.ts'
+import { SocketDialer } from '#io/net/socket/socket-dialer.ts'
 import { NetworkDialer } from './network-dialer.ts'
 import { NetworkGate } from './network-gate.ts'
 

@@ -1,16 +1,16 @@
 import { isIP, Socket } from 'node:net'
-import type { Logger } from '../../log/logger.ts'
+import type { Logger } from '#io/log/logger.ts'
 import type {
   DialCallback,
   ServiceDialer,
   SocketAddress,
   SocketDialer,
   SocketOptions,
-} from '../../net/socket/socket-dialer.ts'
-import { ForbiddenDialError } from '../../net/socket/tcp-connection.ts'
-import { assert } from '../../std/assert.ts'
-import { clientNetwork } from '../../std/client-network.ts'
-import { formatHostPort, type HostPort } from '../../std/host-port.ts'
+} from '#io/net/socket/socket-dialer.ts'
+import { ForbiddenDialError } from '#io/net/socket/tcp-connection.ts'
+import { assert } from '#std/assert.ts'
+import { clientNetwork } from '#std/client-network.ts'
+import { formatHostPort, type HostPort } from '#std/host-port.ts'
 import { NameResolver } from './name-resolver.ts'
 import type { NetworkGate } from './network-gate.ts'
 import { type Addresses, ResolverProcess } from './resolver-process.ts'

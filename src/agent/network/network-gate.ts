@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
-import { abortSocket } from '../../net/socket/abort-socket.ts'
-import type { HostPort } from '../../std/host-port.ts'
+import { abortSocket } from '#io/net/socket/abort-socket.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { type AllowLimit, LimitedAllowlist } from './limited-allowlist.ts'
 
 /** The network settings that can change without restarting the listener. */

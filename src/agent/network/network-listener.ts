@@ -1,18 +1,18 @@
 import { Socket } from 'node:net'
-import type { AccessLog } from '../../log/access-log.ts'
-import { decodeLatin1 } from '../../net/http/latin1.ts'
+import type { AccessLog } from '#io/log/access-log.ts'
+import { decodeLatin1 } from '#io/net/http/latin1.ts'
 import {
   type NetworkHeader,
   type ServiceDefinition,
   decodeNetworkHeader,
-} from '../../protocol/network-header.ts'
-import type { TargetHeader } from '../../protocol/target-header.ts'
-import { HandshakeQueue } from '../../net/pool/handshake-queue.ts'
-import { type ServiceDialer, SocketDialer } from '../../net/socket/socket-dialer.ts'
-import { ForbiddenDialError } from '../../net/socket/tcp-connection.ts'
-import { ResumableStream } from '../../resume/resumable-stream.ts'
-import { formatHostPort, type HostPort } from '../../std/host-port.ts'
-import type { Stream, StreamHandler } from '../../yamux/session.ts'
+} from '#core/protocol/network-header.ts'
+import type { TargetHeader } from '#core/protocol/target-header.ts'
+import { HandshakeQueue } from '#io/net/pool/handshake-queue.ts'
+import { type ServiceDialer, SocketDialer } from '#io/net/socket/socket-dialer.ts'
+import { ForbiddenDialError } from '#io/net/socket/tcp-connection.ts'
+import { ResumableStream } from '#core/resume/resumable-stream.ts'
+import { formatHostPort, type HostPort } from '#std/host-port.ts'
+import type { Stream, StreamHandler } from '#core/yamux/session.ts'
 import { ConnectionListener, type ConnectionListenerOptions } from '../connection-listener.ts'
 import { NetworkDialer, type NetworkResolvers } from './network-dialer.ts'
 import { NetworkGate, type AdmittedConnection, type AllowlistSettings } from './network-gate.ts'

@@ -5,16 +5,16 @@ import {
   parseNetworkQuery,
   QUERY_BYTES_MAX,
   type ServiceDefinition,
-} from '../../protocol/network-header.ts'
-import { sanitizeReason, type ServiceFailure } from '../../protocol/service-failure.ts'
-import type { AccessLog } from '../../log/access-log.ts'
-import { ShortMessageReader } from '../../mux/short-message.ts'
-import { SlotSet } from '../../net/loop/slot-set.ts'
+} from '#core/protocol/network-header.ts'
+import { sanitizeReason, type ServiceFailure } from '#core/protocol/service-failure.ts'
+import type { AccessLog } from '#io/log/access-log.ts'
+import { ShortMessageReader } from '#io/mux/short-message.ts'
+import { SlotSet } from '#io/net/loop/slot-set.ts'
 import {
   type TrackedConnection,
   AbandonedConnectionReaper,
-} from '../../net/socket/abandoned-connections.ts'
-import type { Stream, StreamHandler } from '../../yamux/session.ts'
+} from '#io/net/socket/abandoned-connections.ts'
+import type { Stream, StreamHandler } from '#core/yamux/session.ts'
 import { logExchange, summarizeExchange } from '../service/exchange-log.ts'
 import { HEAD_BYTES_MAX, ServiceExchange } from '../service/service-exchange.ts'
 import type { NetworkGate } from './network-gate.ts'

@@ -1,9 +1,9 @@
-import { type Environment, expandEnv } from '../../config/read/expand-env.ts'
-import { normalizeLineEndings, parseYaml } from '../../config/read/parse-yaml.ts'
-import type { YamlNode } from '../../config/read/yaml-tree.ts'
-import { type FileError, readText } from '../../config/schema/read-text.ts'
-import { validateEndpointId } from '../../net/endpoint-id.ts'
-import { validateAllowEntry } from '../../net/limits/allow-list.ts'
+import { type Environment, expandEnv } from '#io/config/read/expand-env.ts'
+import { normalizeLineEndings, parseYaml } from '#io/config/read/parse-yaml.ts'
+import type { YamlNode } from '#io/config/read/yaml-tree.ts'
+import { type FileError, readText } from '#io/config/schema/read-text.ts'
+import { validateEndpointId } from '#io/net/endpoint-id.ts'
+import { validateAllowEntry } from '#io/net/limits/allow-list.ts'
 
 export interface EndpointAllowlist {
   readonly endpointId: string

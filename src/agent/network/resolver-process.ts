@@ -3,8 +3,8 @@ import { getDefaultResultOrder, type LookupAddress } from 'node:dns'
 import { lookup } from 'node:dns/promises'
 import { isSea } from 'node:sea'
 import { runInThisContext } from 'node:vm'
-import type { Logger } from '../../log/logger.ts'
-import { describeError, toError } from '../../std/errors.ts'
+import type { Logger } from '#io/log/logger.ts'
+import { describeError, toError } from '#std/errors.ts'
 
 export type Addresses = readonly LookupAddress[]
 

@@ -1,18 +1,18 @@
-import type { Counter } from '../../metrics/counter.ts'
-import { readCallerHeader } from '../../mux/caller-header.ts'
-import type { CoarseTimer } from '../../net/loop/coarse-timer.ts'
-import type { InFlightWork } from '../../net/loop/serving-drain.ts'
-import { RESUME_KEY_HEADER } from '../../protocol/piko-headers.ts'
+import type { Counter } from '#io/metrics/counter.ts'
+import { readCallerHeader } from '#io/mux/caller-header.ts'
+import type { CoarseTimer } from '#io/net/loop/coarse-timer.ts'
+import type { InFlightWork } from '#io/net/loop/serving-drain.ts'
+import { RESUME_KEY_HEADER } from '#core/protocol/piko-headers.ts'
 import {
   TunnelGroup,
   type TunnelGroupHandler,
   type TunnelGroupOptions,
-} from '../../sdk/tunnels/tunnel-group.ts'
-import { ConnectionAbortedError } from '../../resume/abort-reason.ts'
-import { describeError } from '../../std/errors.ts'
-import { DEFAULT_SESSION_CONFIG, OUTAGE_TIMEOUT_MS } from '../../yamux/config.ts'
-import { YamuxError } from '../../yamux/errors.ts'
-import type { Stream } from '../../yamux/stream.ts'
+} from '#sdk/tunnels/tunnel-group.ts'
+import { ConnectionAbortedError } from '#core/resume/abort-reason.ts'
+import { describeError } from '#std/errors.ts'
+import { DEFAULT_SESSION_CONFIG, OUTAGE_TIMEOUT_MS } from '#core/yamux/config.ts'
+import { YamuxError } from '#core/yamux/errors.ts'
+import type { Stream } from '#core/yamux/stream.ts'
 import { ResumeTable } from './resume-table.ts'
 
 export interface AgentTunnelsOptions extends TunnelGroupOptions {

@@ -1,8 +1,8 @@
-import type { Ticket, TunnelOffer } from '../../mux/resume/path-request.ts'
-import { encodeFrame, FrameType } from '../../resume/frame.ts'
-import { type ResumableOwner, ResumableStream } from '../../resume/resumable-stream.ts'
-import { YamuxError } from '../../yamux/errors.ts'
-import type { Stream, StreamHandler } from '../../yamux/stream.ts'
+import type { Ticket, TunnelOffer } from '#io/mux/resume/path-request.ts'
+import { encodeFrame, FrameType } from '#core/resume/frame.ts'
+import { type ResumableOwner, ResumableStream } from '#core/resume/resumable-stream.ts'
+import { YamuxError } from '#core/yamux/errors.ts'
+import type { Stream, StreamHandler } from '#core/yamux/stream.ts'
 
 /**
  * The agent's end of a resumable connection. The connection opens like any other: its PROXY

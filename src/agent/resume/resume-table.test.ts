@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { CANCEL_BINDING, encodePathRequest } from '../../mux/resume/path-request.ts'
-import { CoarseTimer } from '../../net/loop/coarse-timer.ts'
-import { encodeStatus } from '../../resume/frame.ts'
-import { YamuxError } from '../../yamux/errors.ts'
+import { CANCEL_BINDING, encodePathRequest } from '#io/mux/resume/path-request.ts'
+import { CoarseTimer } from '#io/net/loop/coarse-timer.ts'
+import { encodeStatus } from '#core/resume/frame.ts'
+import { YamuxError } from '#core/yamux/errors.ts'
 import { DETACHED_MAX, ResumeTable } from './resume-table.ts'
 
 const MIB = 1024 * 1024

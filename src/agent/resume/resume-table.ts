@@ -1,18 +1,18 @@
 import { randomBytes } from 'node:crypto'
-import { BufferBudget } from '../../mux/buffer-budget.ts'
+import { BufferBudget } from '#io/mux/buffer-budget.ts'
 import {
   CANCEL_BINDING,
   decodePathRequest,
   type ResumeRequest,
   toListenerAddress,
   type TunnelOffer,
-} from '../../mux/resume/path-request.ts'
-import { ResumableStreams } from '../../mux/resume/resumable-streams.ts'
-import type { CoarseTimer } from '../../net/loop/coarse-timer.ts'
-import { ConnectionAbortedError } from '../../resume/abort-reason.ts'
-import { DEFAULT_SESSION_CONFIG } from '../../yamux/config.ts'
-import { YamuxError } from '../../yamux/errors.ts'
-import type { Stream } from '../../yamux/stream.ts'
+} from '#io/mux/resume/path-request.ts'
+import { ResumableStreams } from '#io/mux/resume/resumable-streams.ts'
+import type { CoarseTimer } from '#io/net/loop/coarse-timer.ts'
+import { ConnectionAbortedError } from '#core/resume/abort-reason.ts'
+import { DEFAULT_SESSION_CONFIG } from '#core/yamux/config.ts'
+import { YamuxError } from '#core/yamux/errors.ts'
+import type { Stream } from '#core/yamux/stream.ts'
 import { OfferedStream } from './offered-stream.ts'
 
 export interface ResumeTableOptions {

@@ -1,6 +1,6 @@
-import { isHostLabel } from '../../std/host-label.ts'
-import { isReachableAtLocalhost } from '../../std/host-port.ts'
-import { shellQuote } from '../../std/shell-quote.ts'
+import { isHostLabel } from '#std/host-label.ts'
+import { isReachableAtLocalhost } from '#std/host-port.ts'
+import { shellQuote } from '#std/shell-quote.ts'
 import type { ListenerConfig } from '../settings.ts'
 
 interface HintedListener {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { UNKNOWN_CA } from '../../net/tls/explain-failure.ts'
+import { UNKNOWN_CA } from '#io/net/tls/explain-failure.ts'
 import { AgentScreen } from './agent-screen.ts'
 import { getListenerState } from './listener-state.ts'
 

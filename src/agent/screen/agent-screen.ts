@@ -1,6 +1,6 @@
 import { stripVTControlCharacters } from 'node:util'
-import { wrapText } from '../../config/describe/wrap.ts'
-import { escapeControls } from '../../std/terminal-text.ts'
+import { wrapText } from '#io/config/describe/wrap.ts'
+import { escapeControls } from '#std/terminal-text.ts'
 import type { FinishedRequest } from '../http-listener.ts'
 import type { ListenerState, ProblemCode } from './listener-state.ts'
 import { formatRequestLine } from './request-line.ts'

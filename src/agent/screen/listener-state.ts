@@ -1,11 +1,7 @@
-import type { EndpointStatus } from '../../protocol/node-queries.ts'
-import { explainSystemError, isNotListening } from '../../net/socket/dial-failure.ts'
-import {
-  explainTlsFailure,
-  isCertificateError,
-  isUnknownCa,
-} from '../../net/tls/explain-failure.ts'
-import { describeError } from '../../std/errors.ts'
+import type { EndpointStatus } from '#core/protocol/node-queries.ts'
+import { explainSystemError, isNotListening } from '#io/net/socket/dial-failure.ts'
+import { explainTlsFailure, isCertificateError, isUnknownCa } from '#io/net/tls/explain-failure.ts'
+import { describeError } from '#std/errors.ts'
 import type { ActiveListener } from '../listener-set.ts'
 import { findEndpointUrl, formatAccessHint, formatServiceAddress } from './access-hint.ts'
 import { isLocalNodeDown } from './local-node.ts'

@@ -1,5 +1,5 @@
-import { isNotListening } from '../../net/socket/dial-failure.ts'
-import { isLoopback } from '../../std/host-port.ts'
+import { isNotListening } from '#io/net/socket/dial-failure.ts'
+import { isLoopback } from '#std/host-port.ts'
 
 /** Whether a URL points to this machine. */
 export function isLocalUrl(url: string): boolean {

@@ -1,5 +1,5 @@
-import { UNKNOWN_CA } from '../../net/tls/explain-failure.ts'
-import { colorize, escapeControls } from '../../std/terminal-text.ts'
+import { UNKNOWN_CA } from '#io/net/tls/explain-failure.ts'
+import { colorize, escapeControls } from '#std/terminal-text.ts'
 import type { FinishedRequest } from '../http-listener.ts'
 
 interface LineLayout {

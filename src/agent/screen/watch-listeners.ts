@@ -1,11 +1,7 @@
 import { setTimeout as wait } from 'node:timers/promises'
-import { isNotListening } from '../../net/socket/dial-failure.ts'
-import type { EndpointStatus } from '../../protocol/node-queries.ts'
-import {
-  fetchEndpointStatus,
-  fetchLoginInfo,
-  type QueryTarget,
-} from '../../sdk/connect/node-queries.ts'
+import { isNotListening } from '#io/net/socket/dial-failure.ts'
+import type { EndpointStatus } from '#core/protocol/node-queries.ts'
+import { fetchEndpointStatus, fetchLoginInfo, type QueryTarget } from '#sdk/connect/node-queries.ts'
 import type { ActiveListener } from '../listener-set.ts'
 import { getListenerState, type ListenerState } from './listener-state.ts'
 import { isLocalUrl } from './local-node.ts'

@@ -1,6 +1,6 @@
-import { headerValue, requestHeadBytes } from '../../http/headers.ts'
-import type { AccessLog } from '../../log/access-log.ts'
-import { CLIENT_CLOSED } from '../../net/http/local-reply.ts'
+import { headerValue, requestHeadBytes } from '#core/http/headers.ts'
+import type { AccessLog } from '#io/log/access-log.ts'
+import { CLIENT_CLOSED } from '#io/net/http/local-reply.ts'
 import type { ServiceExchange } from './service-exchange.ts'
 
 export interface ExchangeSummary {

@@ -1,4 +1,4 @@
-import { type RawHeaders, headerValue } from '../../http/headers.ts'
+import { type RawHeaders, headerValue } from '#core/http/headers.ts'
 
 /** Statuses that services use to reject an unknown Host header. */
 const REJECTION_STATUSES: ReadonlySet<number> = new Set([400, 403, 421])

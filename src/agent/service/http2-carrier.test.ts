@@ -1,16 +1,16 @@
 import { once } from 'node:events'
 import { constants } from 'node:http2'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { FakeStream } from '../../../test/support/fakes/fake-stream.ts'
-import { frames, FrameType } from '../../../test/support/http2/http2-frames.ts'
-import { Http2Peer, type Http2Request } from '../../../test/support/http2/http2-peer.ts'
-import type { HandshakeQueue, StartDial } from '../../net/pool/handshake-queue.ts'
-import { SocketPool } from '../../net/pool/socket-pool.ts'
-import { BatchFlusher } from '../../net/loop/batch-flusher.ts'
+import { FakeStream } from '#test/support/fakes/fake-stream.ts'
+import { frames, FrameType } from '#test/support/http2/http2-frames.ts'
+import { Http2Peer, type Http2Request } from '#test/support/http2/http2-peer.ts'
+import type { HandshakeQueue, StartDial } from '#io/net/pool/handshake-queue.ts'
+import { SocketPool } from '#io/net/pool/socket-pool.ts'
+import { BatchFlusher } from '#io/net/loop/batch-flusher.ts'
 import { Http2Pools } from './http2-pools.ts'
 import { FailureReasons } from './service-failure.ts'
 import { ServiceExchange } from './service-exchange.ts'
-import { eventually } from '../../../test/support/runner/eventually.ts'
+import { eventually } from '#test/support/runner/eventually.ts'
 
 /** Tests tunnel requests against an HTTP/2 service that replies with scripted frames. */
 

@@ -1,23 +1,23 @@
-import type { RawHeaders } from '../../http/headers.ts'
-import { isGrpc } from '../../http/grpc.ts'
-import { withoutHopByHop } from '../../http/hop-by-hop.ts'
-import { responseBodyFraming } from '../../http1/body/body-framing.ts'
-import type { ResponseHead as Http1ResponseHead } from '../../http1/head/head-parser.ts'
-import { HttpViolation } from '../../http1/head/violation.ts'
-import { INFORMATIONAL_RESPONSES_MAX } from '../../http1/response-reader.ts'
-import { type CloseCause, toForwardedResetCode } from '../../http2/close-cause.ts'
-import { DEFAULT_WINDOW_BYTES } from '../../http2/frame/settings.ts'
-import type { ResponseHead } from '../../http2/message.ts'
-import type { Stream, StreamHandler } from '../../http2/stream/stream.ts'
-import { Http2Error, requiresHttp1 } from '../../net/pool/http2-error.ts'
+import type { RawHeaders } from '#core/http/headers.ts'
+import { isGrpc } from '#core/http/grpc.ts'
+import { withoutHopByHop } from '#core/http/hop-by-hop.ts'
+import { responseBodyFraming } from '#core/http1/body/body-framing.ts'
+import type { ResponseHead as Http1ResponseHead } from '#core/http1/head/head-parser.ts'
+import { HttpViolation } from '#core/http1/head/violation.ts'
+import { INFORMATIONAL_RESPONSES_MAX } from '#core/http1/response-reader.ts'
+import { type CloseCause, toForwardedResetCode } from '#core/http2/close-cause.ts'
+import { DEFAULT_WINDOW_BYTES } from '#core/http2/frame/settings.ts'
+import type { ResponseHead } from '#core/http2/message.ts'
+import type { Stream, StreamHandler } from '#core/http2/stream/stream.ts'
+import { Http2Error, requiresHttp1 } from '#io/net/pool/http2-error.ts'
 import {
   frameResponse,
   expectsTrailers,
   toHttp2RequestHead,
   toHttp1ResponseHead,
-} from '../../net/pool/http2-heads.ts'
-import type { PooledHttp2Connection } from '../../net/pool/pooled-http2-connection.ts'
-import { WindowCounter } from '../../std/window-counter.ts'
+} from '#io/net/pool/http2-heads.ts'
+import type { PooledHttp2Connection } from '#io/net/pool/pooled-http2-connection.ts'
+import { WindowCounter } from '#std/window-counter.ts'
 import type { ConnectionRequest } from './http2-pools.ts'
 import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts'
 

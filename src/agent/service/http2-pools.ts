@@ -1,15 +1,15 @@
 import type { Socket } from 'node:net'
-import { headerValue } from '../../http/headers.ts'
-import { isGrpc } from '../../http/grpc.ts'
-import { WindowGrowthBudget } from '../../net/pool/growth-budget.ts'
-import type { HandshakeQueue } from '../../net/pool/handshake-queue.ts'
-import type { Http1AlpnProbe } from '../../net/pool/http1-alpn-probe.ts'
+import { headerValue } from '#core/http/headers.ts'
+import { isGrpc } from '#core/http/grpc.ts'
+import { WindowGrowthBudget } from '#io/net/pool/growth-budget.ts'
+import type { HandshakeQueue } from '#io/net/pool/handshake-queue.ts'
+import type { Http1AlpnProbe } from '#io/net/pool/http1-alpn-probe.ts'
 import {
   GROWTH_BYTES_MAX,
   type Http2AcquireCallback,
   Http2Pool,
   type Http2PoolOptions,
-} from '../../net/pool/http2-pool.ts'
+} from '#io/net/pool/http2-pool.ts'
 import {
   DEDICATED_CONNECTIONS_MAX,
   DedicatedConnectionQuota,

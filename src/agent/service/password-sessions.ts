@@ -1,7 +1,7 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
-import { headerValue, headerValues, withoutHeader } from '../../http/headers.ts'
-import type { RequestHead } from '../../http1/head/head-parser.ts'
-import { DAY_MS } from '../../std/duration.ts'
+import { headerValue, headerValues, withoutHeader } from '#core/http/headers.ts'
+import type { RequestHead } from '#core/http1/head/head-parser.ts'
+import { DAY_MS } from '#std/duration.ts'
 
 export const SESSION_TTL_MS = DAY_MS
 

@@ -1,6 +1,6 @@
-import { isHeader } from '../../http/headers.ts'
-import type { RequestHead } from '../../http1/head/head-parser.ts'
-import { clientNetwork } from '../../std/client-network.ts'
+import { isHeader } from '#core/http/headers.ts'
+import type { RequestHead } from '#core/http1/head/head-parser.ts'
+import { clientNetwork } from '#std/client-network.ts'
 import type { Sender } from './dedicated-connection-quota.ts'
 
 /**

@@ -1,6 +1,6 @@
-import { parseUnixPath } from '../../net/socket/socket-dialer.ts'
-import { parseHostPort, parsePort } from '../../std/host-port.ts'
-import type { HostPort } from '../../std/host-port.ts'
+import { parseUnixPath } from '#io/net/socket/socket-dialer.ts'
+import { parseHostPort, parsePort } from '#std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 
 /** Accepted service address formats, for help and error messages. */
 export const SERVICE_ADDRESS_FORMS =

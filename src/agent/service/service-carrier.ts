@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
-import type { RawHeaders } from '../../http/headers.ts'
-import type { HttpViolation } from '../../http1/head/violation.ts'
+import type { RawHeaders } from '#core/http/headers.ts'
+import type { HttpViolation } from '#core/http1/head/violation.ts'
 import type { ServiceResponse } from './service-response.ts'
 
 /** Sends one request to the service and relays the response, using a specific HTTP version. */

@@ -1,12 +1,12 @@
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import type { PooledSocket, PooledSocketHandler } from '../../net/pool/pooled-socket.ts'
-import { FakeStream } from '../../../test/support/fakes/fake-stream.ts'
+import type { PooledSocket, PooledSocketHandler } from '#io/net/pool/pooled-socket.ts'
+import { FakeStream } from '#test/support/fakes/fake-stream.ts'
 import {
   AbandonedConnectionReaper,
   type TrackedConnection,
-} from '../../net/socket/abandoned-connections.ts'
+} from '#io/net/socket/abandoned-connections.ts'
 import { FailureReasons } from './service-failure.ts'
 import { ServiceTracer } from './service-trace.ts'
 import { ServiceExchange, type ServiceExchangeOptions } from './service-exchange.ts'

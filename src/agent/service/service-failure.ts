@@ -1,21 +1,21 @@
-import { FAILURE_HEADER } from '../../protocol/piko-headers.ts'
+import { FAILURE_HEADER } from '#core/protocol/piko-headers.ts'
 import {
   sanitizeReason,
   serializeFailure,
   type ReportedFailure,
   type ServiceFailure,
-} from '../../protocol/service-failure.ts'
-import type { HttpViolation } from '../../http1/head/violation.ts'
-import { ERROR_REPLIES, type LocalReply } from '../../net/http/local-reply.ts'
+} from '#core/protocol/service-failure.ts'
+import type { HttpViolation } from '#core/http1/head/violation.ts'
+import { ERROR_REPLIES, type LocalReply } from '#io/net/http/local-reply.ts'
 import {
   describeDialFailure,
   explainSystemError,
   isDialFailure,
-} from '../../net/socket/dial-failure.ts'
-import { formatSocketAddress } from '../../net/socket/socket-dialer.ts'
-import { explainTlsFailure } from '../../net/tls/explain-failure.ts'
-import { formatDuration } from '../../std/duration.ts'
-import type { HostPort } from '../../std/host-port.ts'
+} from '#io/net/socket/dial-failure.ts'
+import { formatSocketAddress } from '#io/net/socket/socket-dialer.ts'
+import { explainTlsFailure } from '#io/net/tls/explain-failure.ts'
+import { formatDuration } from '#std/duration.ts'
+import type { HostPort } from '#std/host-port.ts'
 
 /** Builds human-readable failure reasons for a missing or incomplete service response. */
 export class FailureReasons {

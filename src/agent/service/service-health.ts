@@ -1,14 +1,10 @@
 import { Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
-import {
-  CHECK_INTERVAL_MS,
-  CHECK_TIMEOUT_MS,
-  type HealthCheck,
-} from '../../net/pool/health-check.ts'
-import { DIAL_TIMED_OUT } from '../../net/socket/dial-failure.ts'
-import { SocketDialer } from '../../net/socket/socket-dialer.ts'
-import type { ClientTls } from '../../net/tls/client-tls.ts'
-import type { HostPort } from '../../std/host-port.ts'
+import { CHECK_INTERVAL_MS, CHECK_TIMEOUT_MS, type HealthCheck } from '#io/net/pool/health-check.ts'
+import { DIAL_TIMED_OUT } from '#io/net/socket/dial-failure.ts'
+import { SocketDialer } from '#io/net/socket/socket-dialer.ts'
+import type { ClientTls } from '#io/net/tls/client-tls.ts'
+import type { HostPort } from '#std/host-port.ts'
 
 export interface ServiceHealthOptions {
   readonly address: HostPort

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:https'
 import { expect, onTestFinished, test } from 'vitest'
-import { readCertificate, TestCa } from '../../../test/support/tls/certificates.ts'
+import { readCertificate, TestCa } from '#test/support/tls/certificates.ts'
 import { ServiceHints } from './service-hints.ts'
 
 test('ServiceHints: detects that a plain HTTP service has switched to HTTPS', async () => {

@@ -1,9 +1,9 @@
 import { Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
-import { headerValue, type RawHeaders } from '../../http/headers.ts'
-import type { HeadRewriteSettings } from '../../net/http/head-rewrite.ts'
-import { CHECK_TIMEOUT_MS } from '../../net/pool/health-check.ts'
-import { SocketDialer } from '../../net/socket/socket-dialer.ts'
+import { headerValue, type RawHeaders } from '#core/http/headers.ts'
+import type { HeadRewriteSettings } from '#io/net/http/head-rewrite.ts'
+import { CHECK_TIMEOUT_MS } from '#io/net/pool/health-check.ts'
+import { SocketDialer } from '#io/net/socket/socket-dialer.ts'
 import type { ServiceAddress } from './service-address.ts'
 
 interface RequestHead {

@@ -1,22 +1,22 @@
-import { HAS_TRAILERS_OPTION } from '../../protocol/late-trailers.ts'
-import type { BodyHandler } from '../../http1/body/body-decoder.ts'
-import type { BodyFraming } from '../../http1/body/body-framing.ts'
-import { isKeepAlive } from '../../http/connection.ts'
-import { type RawHeaders, withoutHeader } from '../../http/headers.ts'
-import type { ResponseHead } from '../../http1/head/head-parser.ts'
+import { HAS_TRAILERS_OPTION } from '#core/protocol/late-trailers.ts'
+import type { BodyHandler } from '#core/http1/body/body-decoder.ts'
+import type { BodyFraming } from '#core/http1/body/body-framing.ts'
+import { isKeepAlive } from '#core/http/connection.ts'
+import { type RawHeaders, withoutHeader } from '#core/http/headers.ts'
+import type { ResponseHead } from '#core/http1/head/head-parser.ts'
 import {
   CHUNKED_LINE,
   CLOSE_LINE,
   formatResponseHead,
   formatUpgradeLines,
-} from '../../http1/head/head-writer.ts'
-import { getUpgradeProtocols, withoutHopByHop } from '../../http/hop-by-hop.ts'
-import { withPrivateCaching } from '../../http/private-caching.ts'
-import type { ResponseHandler } from '../../http1/response-reader.ts'
-import { encodeChunk, encodeLastChunk, encodeTrailers } from '../../net/http/chunked-body.ts'
-import { encodeLatin1, writeLatin1 } from '../../net/http/latin1.ts'
-import { MultiStatusRewriter, type PathMapper } from '../../net/http/multi-status.ts'
-import type { Stream } from '../../yamux/session.ts'
+} from '#core/http1/head/head-writer.ts'
+import { getUpgradeProtocols, withoutHopByHop } from '#core/http/hop-by-hop.ts'
+import { withPrivateCaching } from '#core/http/private-caching.ts'
+import type { ResponseHandler } from '#core/http1/response-reader.ts'
+import { encodeChunk, encodeLastChunk, encodeTrailers } from '#io/net/http/chunked-body.ts'
+import { encodeLatin1, writeLatin1 } from '#io/net/http/latin1.ts'
+import { MultiStatusRewriter, type PathMapper } from '#io/net/http/multi-status.ts'
+import type { Stream } from '#core/yamux/session.ts'
 import type { PasswordAdmission } from './password-guard.ts'
 import type { ServiceTrace } from './service-trace.ts'
 

@@ -1,19 +1,11 @@
-import { TRACE_HEADER } from '../../protocol/piko-headers.ts'
-import { type RawHeaders, headerValue, isHeader, withoutHeader } from '../../http/headers.ts'
-import type { RequestHead } from '../../http1/head/head-parser.ts'
-import { RequestAttributes } from '../../tracing/request-attributes.ts'
-import {
-  formatServiceCall,
-  type ServiceCall,
-  buildAgentSpans,
-} from '../../tracing/returned-spans.ts'
-import type { Sampler } from '../../tracing/sampler.ts'
-import { epochOffsetMs, newSpanId, newTraceId, type SpanSink } from '../../tracing/span.ts'
-import {
-  formatTraceparent,
-  parseTraceparent,
-  type SpanContext,
-} from '../../tracing/trace-context.ts'
+import { TRACE_HEADER } from '#core/protocol/piko-headers.ts'
+import { type RawHeaders, headerValue, isHeader, withoutHeader } from '#core/http/headers.ts'
+import type { RequestHead } from '#core/http1/head/head-parser.ts'
+import { RequestAttributes } from '#io/tracing/request-attributes.ts'
+import { formatServiceCall, type ServiceCall, buildAgentSpans } from '#io/tracing/returned-spans.ts'
+import type { Sampler } from '#io/tracing/sampler.ts'
+import { epochOffsetMs, newSpanId, newTraceId, type SpanSink } from '#io/tracing/span.ts'
+import { formatTraceparent, parseTraceparent, type SpanContext } from '#io/tracing/trace-context.ts'
 
 const EMPTY = new Uint8Array(0)
 

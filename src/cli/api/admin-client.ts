@@ -1,16 +1,16 @@
-import { AdminClient, type AdminRequest, type AdminResponse } from '../../sdk/admin/admin-port.ts'
-import { CodedError, describeError, errorCode, toError } from '../../std/errors.ts'
-import { inferPortFromError, describePort } from '../../net/http/port-routes.ts'
+import { AdminClient, type AdminRequest, type AdminResponse } from '#sdk/admin/admin-port.ts'
+import { CodedError, describeError, errorCode, toError } from '#std/errors.ts'
+import { inferPortFromError, describePort } from '#io/net/http/port-routes.ts'
 import {
   readServerError,
   type ServerError,
   type ServerErrorCode,
-} from '../../protocol/error-strings.ts'
-import { formatDuration } from '../../std/duration.ts'
-import { tryParseJson } from '../../std/shape.ts'
-import { loadClientTls } from '../../net/tls/client-tls-files.ts'
-import { withSectionPrefix } from '../../net/tls/tls-error.ts'
-import { explainTlsFailure } from '../../net/tls/explain-failure.ts'
+} from '#core/protocol/error-strings.ts'
+import { formatDuration } from '#std/duration.ts'
+import { tryParseJson } from '#std/shape.ts'
+import { loadClientTls } from '#io/net/tls/client-tls-files.ts'
+import { withSectionPrefix } from '#io/net/tls/tls-error.ts'
+import { explainTlsFailure } from '#io/net/tls/explain-failure.ts'
 import type { AdminConfig, StatusTarget } from './settings.ts'
 
 const TIMEOUT_MS = 15_000

@@ -1,5 +1,5 @@
-import { parseFlags } from '../../config/read/flags.ts'
-import { type ConfigOf, type Section, walkLeaves } from '../../config/schema/section.ts'
+import { parseFlags } from '#io/config/read/flags.ts'
+import { type ConfigOf, type Section, walkLeaves } from '#io/config/schema/section.ts'
 import { type Command, type CommandContext, defineCommand, NO_FLAGS } from '../command.ts'
 import { warnIfContextIgnored, withAdminContext } from '../contexts/admin-context.ts'
 import { ExitCode } from '../exit-code.ts'

@@ -1,5 +1,5 @@
-import { wrapText } from '../../config/describe/wrap.ts'
-import { type AuditChanges, formatAuditChanges } from '../../server/events/admin-action.ts'
+import { wrapText } from '#io/config/describe/wrap.ts'
+import { type AuditChanges, formatAuditChanges } from '#server/base/events/admin-action.ts'
 import type { CommandContext } from '../command.ts'
 import { formatDetails, indent, toCell } from './details.ts'
 import type { OutputFormat } from './settings.ts'

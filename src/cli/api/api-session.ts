@@ -1,5 +1,5 @@
-import { findClosestMatch } from '../../config/diagnostics/nearest.ts'
-import type { MissingNode } from '../../server/rpc/gather.ts'
+import { findClosestMatch } from '#io/config/diagnostics/nearest.ts'
+import type { MissingNode } from '#server/cluster/rpc/gather.ts'
 import type { CommandContext } from '../command.ts'
 import { AdminError, type ApiCall, callApi } from './admin-client.ts'
 import type { ApiConfig } from './settings.ts'

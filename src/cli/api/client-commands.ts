@@ -1,10 +1,7 @@
-import type { AccessMethodName } from '../../server/access/rules/settings.ts'
-import type {
-  AddressesDocument,
-  PortAddressDocument,
-} from '../../server/features/nodes/addresses.ts'
-import { shellQuote } from '../../std/shell-quote.ts'
-import { isReservedName } from '../../std/reserved-name.ts'
+import type { AccessMethodName } from '#server/ingress/access/rules/settings.ts'
+import type { AddressesDocument, PortAddressDocument } from '#server/features/nodes/addresses.ts'
+import { shellQuote } from '#std/shell-quote.ts'
+import { isReservedName } from '#std/reserved-name.ts'
 
 /** Identifies the endpoint that a command refers to. */
 export interface CommandEndpoint {

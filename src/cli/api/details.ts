@@ -1,5 +1,5 @@
-import { wrapText } from '../../config/describe/wrap.ts'
-import { isObject } from '../../std/shape.ts'
+import { wrapText } from '#io/config/describe/wrap.ts'
+import { isObject } from '#std/shape.ts'
 import { formatTerminalTable, withAge } from './terminal-table.ts'
 import { formatCell, formatTable, type TableRow } from './text-table.ts'
 

@@ -1,4 +1,4 @@
-import type { AddressesDocument } from '../../server/features/nodes/addresses.ts'
+import type { AddressesDocument } from '#server/features/nodes/addresses.ts'
 import type { ApiSession } from './api-session.ts'
 import { ClientCommands } from './client-commands.ts'
 

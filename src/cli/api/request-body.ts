@@ -1,4 +1,4 @@
-import { getChildren, type Section, type Setting } from '../../config/schema/section.ts'
+import { getChildren, type Section, type Setting } from '#io/config/schema/section.ts'
 
 /**
  * Converts settings to their form in the API. Defaults are omitted, and a setting that was read

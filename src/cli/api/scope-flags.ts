@@ -1,6 +1,6 @@
-import type { Field } from '../../config/schema/field.ts'
-import { section } from '../../config/schema/section.ts'
-import { text } from '../../config/schema/text-fields.ts'
+import type { Field } from '#io/config/schema/field.ts'
+import { section } from '#io/config/schema/section.ts'
+import { text } from '#io/config/schema/text-fields.ts'
 import type { Query } from './api-session.ts'
 
 /** A flag that narrows a list. */

@@ -1,9 +1,9 @@
-import { withFileVariant } from '../../config/schema/file-fields.ts'
-import { flag } from '../../config/schema/number-fields.ts'
-import { section } from '../../config/schema/section.ts'
-import type { ConfigOf } from '../../config/schema/section.ts'
-import { clientTlsSection } from '../../net/tls/settings.ts'
-import { choice, bearerToken, text, url } from '../../config/schema/text-fields.ts'
+import { withFileVariant } from '#io/config/schema/file-fields.ts'
+import { flag } from '#io/config/schema/number-fields.ts'
+import { section } from '#io/config/schema/section.ts'
+import type { ConfigOf } from '#io/config/schema/section.ts'
+import { clientTlsSection } from '#io/net/tls/settings.ts'
+import { choice, bearerToken, text, url } from '#io/config/schema/text-fields.ts'
 
 const adminPortFields = {
   server: section(

@@ -1,4 +1,4 @@
-import { compareNaturally } from '../../std/natural-order.ts'
+import { compareNaturally } from '#std/natural-order.ts'
 import { Timestamp } from './status-output.ts'
 import type { StatusDocument } from './status-output.ts'
 

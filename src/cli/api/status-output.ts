@@ -1,12 +1,12 @@
 import { stringify } from 'yaml'
 import type { ScalarTag } from 'yaml'
 import type { OutputFormat } from './settings.ts'
-import type { MissingNode } from '../../server/rpc/gather.ts'
-import { unreachable } from '../../std/assert.ts'
+import type { MissingNode } from '#server/cluster/rpc/gather.ts'
+import { unreachable } from '#std/assert.ts'
 import { formatTerminalTable, type Table } from './terminal-table.ts'
 import { formatTable } from './text-table.ts'
 import type { TableRow } from './text-table.ts'
-import { escapeControls } from '../../std/terminal-text.ts'
+import { escapeControls } from '#std/terminal-text.ts'
 
 /** Command output that can be rendered as YAML, JSON or a table. */
 export interface StatusDocument extends Table {

@@ -1,4 +1,4 @@
-import { wrapText } from '../../config/describe/wrap.ts'
+import { wrapText } from '#io/config/describe/wrap.ts'
 import { COLUMN_GAP, displayWidth, formatCell, formatTable, type TableRow } from './text-table.ts'
 
 export interface Table {

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { expect, test } from 'vitest'
-import { openBackup, sealBackup } from '../../../test/support/admin/backup-file.ts'
+import { openBackup, sealBackup } from '#test/support/admin/backup-file.ts'
 
 const PASSPHRASE = 'a passphrase with \u00E9'
 const RECORDS = [{ kind: 'tenant', value: { key: 'the-secret\n\u00FC' } }, { kind: 'block' }]

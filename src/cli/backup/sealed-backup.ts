@@ -1,6 +1,6 @@
 import { createCipheriv, createDecipheriv, createHash, randomBytes, scrypt } from 'node:crypto'
-import { CodedError } from '../../std/errors.ts'
-import { unquote } from '../../std/key-text.ts'
+import { CodedError } from '#std/errors.ts'
+import { unquote } from '#std/key-text.ts'
 
 /**
  * The backup file format. The file is encrypted and authenticated as a whole:

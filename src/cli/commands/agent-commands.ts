@@ -1,6 +1,6 @@
-import type { AgentGroup } from '../../agent/agent-group.ts'
-import type { Agent } from '../../agent/agent.ts'
-import { createEnrolledAgent } from '../../agent/enrollment-settings.ts'
+import type { AgentGroup } from '#agent/agent-group.ts'
+import type { Agent } from '#agent/agent.ts'
+import { createEnrolledAgent } from '#agent/enrollment-settings.ts'
 import type {
   AgentConfig,
   AgentHttpConfig,
@@ -8,7 +8,7 @@ import type {
   AgentTcpConfig,
   Service,
   TcpListenerConfig,
-} from '../../agent/settings.ts'
+} from '#agent/settings.ts'
 import {
   agentConfig,
   agentHttpConfig,
@@ -19,21 +19,21 @@ import {
   fromNetworkConfig,
   NO_LISTENERS_ERROR,
   fromTcpConfig,
-} from '../../agent/settings.ts'
+} from '#agent/settings.ts'
 import {
   isTcpServiceAddress,
   parseServiceAddress,
   SERVICE_ADDRESS_FORMS,
   TCP_SERVICE_ADDRESS_FORMS,
-} from '../../agent/service/service-address.ts'
-import type { ConfigDiagnostic } from '../../config/diagnostics/diagnostic.ts'
-import type { Environment } from '../../config/read/expand-env.ts'
-import { list, section, type Section } from '../../config/schema/section.ts'
-import type { Logger } from '../../log/logger.ts'
-import { loadClientTls } from '../../net/tls/client-tls-files.ts'
-import { withSectionPrefix } from '../../net/tls/tls-error.ts'
+} from '#agent/service/service-address.ts'
+import type { ConfigDiagnostic } from '#io/config/diagnostics/diagnostic.ts'
+import type { Environment } from '#io/config/read/expand-env.ts'
+import { list, section, type Section } from '#io/config/schema/section.ts'
+import type { Logger } from '#io/log/logger.ts'
+import { loadClientTls } from '#io/net/tls/client-tls-files.ts'
+import { withSectionPrefix } from '#io/net/tls/tls-error.ts'
 import { type Command, defineCommand, type Invocation } from '../command.ts'
-import { resolveWorkerCount } from '../../workers/worker-count.ts'
+import { resolveWorkerCount } from '#io/workers/worker-count.ts'
 import { ExitCode } from '../exit-code.ts'
 import { type Program, runProgram } from '../run-program.ts'
 import { getWorkerProgram } from '../run-worker.ts'
@@ -262,7 +262,7 @@ async function createAgent(
   const agent = await createAgentOrGroup(config, logger)
   const { allowLimitFile: path = '' } = config
   if (path === '') return agent
-  const { AllowLimitFile } = await import('../../agent/network/allow-limit-file.ts')
+  const { AllowLimitFile } = await import('#agent/network/allow-limit-file.ts')
   new AllowLimitFile({
     path,
     env,
@@ -277,8 +277,8 @@ async function createAgentOrGroup(
   logger: Logger,
 ): Promise<Agent | AgentGroup> {
   const count = resolveWorkerCount(config.workers)
-  if (count === 1) return new (await import('../../agent/agent.ts')).Agent(config, logger)
-  const group = await import('../../agent/agent-group.ts')
+  if (count === 1) return new (await import('#agent/agent.ts')).Agent(config, logger)
+  const group = await import('#agent/agent-group.ts')
   return new group.AgentGroup(config, { count, program: getWorkerProgram('agent', count), logger })
 }
 

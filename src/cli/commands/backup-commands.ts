@@ -1,17 +1,17 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { path } from '../../config/schema/file-fields.ts'
-import { flag } from '../../config/schema/number-fields.ts'
-import { readText } from '../../config/schema/read-text.ts'
-import { section } from '../../config/schema/section.ts'
-import { describeStrayCharacters } from '../../config/schema/text-fields.ts'
-import { writeAtomically } from '../../files/atomic-write.ts'
+import { path } from '#io/config/schema/file-fields.ts'
+import { flag } from '#io/config/schema/number-fields.ts'
+import { readText } from '#io/config/schema/read-text.ts'
+import { section } from '#io/config/schema/section.ts'
+import { describeStrayCharacters } from '#io/config/schema/text-fields.ts'
+import { writeAtomically } from '#io/files/atomic-write.ts'
 import type {
   ExportedDocument,
   ImportedDocument,
-} from '../../server/features/backup/backup-operations.ts'
-import { generateExportKey, decryptRecords } from '../../server/records/store/sealed-records.ts'
-import { describeError } from '../../std/errors.ts'
+} from '#server/features/backup/backup-operations.ts'
+import { generateExportKey, decryptRecords } from '#server/state/records/store/sealed-records.ts'
+import { describeError } from '#std/errors.ts'
 import {
   type DecryptedBackup,
   decryptBackup,

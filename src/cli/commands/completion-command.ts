@@ -1,12 +1,12 @@
-import { findClosestMatch } from '../../config/diagnostics/nearest.ts'
-import { getFlagNames, JSON_FLAG_HELP, listFlags } from '../../config/read/flag-help.ts'
-import { getShorthands } from '../../config/read/flags.ts'
+import { findClosestMatch } from '#io/config/diagnostics/nearest.ts'
+import { getFlagNames, JSON_FLAG_HELP, listFlags } from '#io/config/read/flag-help.ts'
+import { getShorthands } from '#io/config/read/flags.ts'
 import { definePlainCommand, NO_FLAGS } from '../command.ts'
 import type { Command } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { beginsWith, getCommandPaths } from '../find-command.ts'
 import { UsageError } from '../usage.ts'
-import { singleQuote } from '../../std/shell-quote.ts'
+import { singleQuote } from '#std/shell-quote.ts'
 
 /**
  * Builds the `piko completion` command. The command list is injected, because importing the list,

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { settingsFile } from '../../../test/support/piko/piko.ts'
-import { TestCa } from '../../../test/support/tls/certificates.ts'
-import { agentConfig } from '../../agent/settings.ts'
-import { getChildren } from '../../config/schema/section.ts'
-import { forwardConfig } from '../../forward/settings.ts'
-import { serverConfig } from '../../server/settings.ts'
+import { settingsFile } from '#test/support/piko/piko.ts'
+import { TestCa } from '#test/support/tls/certificates.ts'
+import { agentConfig } from '#agent/settings.ts'
+import { getChildren } from '#io/config/schema/section.ts'
+import { forwardConfig } from '#forward/settings.ts'
+import { serverConfig } from '#server/settings.ts'
 import { run } from '../run.ts'
 
 /** Walks the schemas, so that a new path setting fails here until `config check` opens its file. */

@@ -1,18 +1,18 @@
-import { SecretText } from '../../config/schema/secret-text.ts'
-import { validateEnrollment } from '../../agent/enrollment-settings.ts'
+import { SecretText } from '#io/config/schema/secret-text.ts'
+import { validateEnrollment } from '#agent/enrollment-settings.ts'
 import {
   agentConfig,
   agentHttpConfig,
   agentNetworkConfig,
   agentTcpConfig,
-} from '../../agent/settings.ts'
-import { parseTarget, TARGET_FORMAT_HINT } from '../../protocol/target.ts'
-import { parseServiceAddress, SERVICE_ADDRESS_FORMS } from '../../agent/service/service-address.ts'
-import type { Field } from '../../config/schema/field.ts'
-import { type ConfigOf, section } from '../../config/schema/section.ts'
-import { choice, text } from '../../config/schema/text-fields.ts'
-import { loadClientTls } from '../../net/tls/client-tls-files.ts'
-import { withSectionPrefix } from '../../net/tls/tls-error.ts'
+} from '#agent/settings.ts'
+import { parseTarget, TARGET_FORMAT_HINT } from '#core/protocol/target.ts'
+import { parseServiceAddress, SERVICE_ADDRESS_FORMS } from '#agent/service/service-address.ts'
+import type { Field } from '#io/config/schema/field.ts'
+import { type ConfigOf, section } from '#io/config/schema/section.ts'
+import { choice, text } from '#io/config/schema/text-fields.ts'
+import { loadClientTls } from '#io/net/tls/client-tls-files.ts'
+import { withSectionPrefix } from '#io/net/tls/tls-error.ts'
 import { type Command, defineCommand, type CommandContext } from '../command.ts'
 import { withAdminContext } from '../contexts/admin-context.ts'
 import { getEndpointLogin } from '../contexts/endpoint-login.ts'

@@ -1,12 +1,12 @@
-import { flag } from '../../config/schema/number-fields.ts'
-import { type Section, section } from '../../config/schema/section.ts'
-import type { ForwardLogin } from '../../forward/forward-login.ts'
+import { flag } from '#io/config/schema/number-fields.ts'
+import { type Section, section } from '#io/config/schema/section.ts'
+import type { ForwardLogin } from '#forward/forward-login.ts'
 import type {
   ForwardConfig,
   ForwardSocksConfig,
   ForwardStdioConfig,
   ForwardTcpConfig,
-} from '../../forward/settings.ts'
+} from '#forward/settings.ts'
 import {
   forwardConfig,
   forwardSocksConfig,
@@ -14,12 +14,12 @@ import {
   forwardStdioConfig,
   forwardTcpConfig,
   withSinglePort,
-} from '../../forward/settings.ts'
+} from '#forward/settings.ts'
 import {
   LOCAL_ADDRESS_FORMS,
   parseLocalAddress,
   validateProxyAddress,
-} from '../../forward/local-address.ts'
+} from '#forward/local-address.ts'
 import { type Command, defineCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { IS_UNDER_NOHUP } from '../terminal-hangup.ts'
@@ -156,7 +156,7 @@ async function runStdio(
   config: ForwardStdioConfig,
   login?: ForwardLogin,
 ): Promise<number> {
-  const { forwardStdio } = await import('../../forward/forward-stdio.ts')
+  const { forwardStdio } = await import('#forward/forward-stdio.ts')
   const { stdin: input, stdout: output } = process
   const signals: NodeJS.Signals[] = ['SIGINT', 'SIGTERM']
   if (!IS_UNDER_NOHUP) signals.push('SIGHUP')
@@ -174,8 +174,8 @@ async function runForward<Root extends Section>(
   login?: ForwardLogin,
 ): Promise<number> {
   const { runProgram } = await import('../run-program.ts')
-  const { Forward } = await import('../../forward/forward.ts')
-  const { shrinkIdleHeap } = await import('../../forward/shrink-idle-heap.ts')
+  const { Forward } = await import('#forward/forward.ts')
+  const { shrinkIdleHeap } = await import('#forward/shrink-idle-heap.ts')
   void shrinkIdleHeap()
   return runProgram({
     ...options,

@@ -1,5 +1,5 @@
-import { section } from '../../config/schema/section.ts'
-import { choice } from '../../config/schema/text-fields.ts'
+import { section } from '#io/config/schema/section.ts'
+import { choice } from '#io/config/schema/text-fields.ts'
 import { ApiOutput } from '../api/api-output.ts'
 import { type Command, defineCommand } from '../command.ts'
 import { getEndpointLogin } from '../contexts/endpoint-login.ts'

@@ -1,11 +1,11 @@
-import { flag } from '../../config/schema/number-fields.ts'
-import { section } from '../../config/schema/section.ts'
-import { inheritSockets } from '../../net/socket/inherited-sockets.ts'
-import { buildDevConfig } from '../../server/dev-settings.ts'
-import type { ServerOptions } from '../../server/server.ts'
-import { serverConfig } from '../../server/settings.ts'
-import { formatHostPort } from '../../std/host-port.ts'
-import { resolveNodeWorkerCount } from '../../workers/worker-count.ts'
+import { flag } from '#io/config/schema/number-fields.ts'
+import { section } from '#io/config/schema/section.ts'
+import { inheritSockets } from '#io/net/socket/inherited-sockets.ts'
+import { buildDevConfig } from '#server/node/dev-settings.ts'
+import type { ServerOptions } from '#server/server.ts'
+import { serverConfig } from '#server/settings.ts'
+import { formatHostPort } from '#std/host-port.ts'
+import { resolveNodeWorkerCount } from '#io/workers/worker-count.ts'
 import { getActivatedAddresses } from '../activated-addresses.ts'
 import { type Command, type CommandContext, defineCommand } from '../command.ts'
 import { runProgram } from '../run-program.ts'
@@ -54,14 +54,14 @@ const serverCommand = defineCommand({
             hint: 'run "piko install server" again',
           })
         }
-        const { Server } = await import('../../server/server.ts')
+        const { Server } = await import('#server/server.ts')
         const options: ServerOptions = {
           valueSources: source.valueSources,
           dev: flags.dev ? await getDevOptions(context) : undefined,
           warnsInSummary: isOnTerminal(context) && resolvedConfig.log.format !== 'json',
         }
         if (count === 1) return new Server(resolvedConfig, logger, options)
-        const { WorkerPool } = await import('../../server/workers/worker-pool.ts')
+        const { WorkerPool } = await import('#server/node/workers/worker-pool.ts')
         const program = getWorkerProgram('server', count)
         const pool = new WorkerPool({ count, program, logger: logger.child('workers') })
         return new Server(resolvedConfig, logger, { ...options, pool })

@@ -5,17 +5,12 @@ import {
   SERVICE_ADDRESS_FORMS,
   type ServiceAddress,
   TCP_SERVICE_ADDRESS_FORMS,
-} from '../../agent/service/service-address.ts'
-import {
-  agentHttpConfig,
-  agentTcpConfig,
-  fromHttpConfig,
-  fromTcpConfig,
-} from '../../agent/settings.ts'
-import { parseFlags } from '../../config/read/flags.ts'
-import { loadValue } from '../../config/read/load-config.ts'
-import { SecretText } from '../../config/schema/secret-text.ts'
-import type { HostPort } from '../../std/host-port.ts'
+} from '#agent/service/service-address.ts'
+import { agentHttpConfig, agentTcpConfig, fromHttpConfig, fromTcpConfig } from '#agent/settings.ts'
+import { parseFlags } from '#io/config/read/flags.ts'
+import { loadValue } from '#io/config/read/load-config.ts'
+import { SecretText } from '#io/config/schema/secret-text.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { type Command, defineCommand } from '../command.ts'
 import {
   httpShareConfig,

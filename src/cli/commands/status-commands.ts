@@ -1,5 +1,5 @@
-import type { Section } from '../../config/schema/section.ts'
-import { section } from '../../config/schema/section.ts'
+import type { Section } from '#io/config/schema/section.ts'
+import { section } from '#io/config/schema/section.ts'
 import { defineCommand } from '../command.ts'
 import type { Command, Invocation } from '../command.ts'
 import { withAdminContext } from '../contexts/admin-context.ts'

@@ -7,11 +7,11 @@ import {
   createHmacKey,
   parseRsaKey,
   type VerificationKey,
-} from '../../auth/verification-key.ts'
-import { JwtVerifier } from '../../auth/jwt-verifier.ts'
-import { parseJwks } from '../../auth/jwks-document.ts'
-import { StaticKeys } from '../../auth/key-sources.ts'
-import { RecordingLogger } from '../../../test/support/piko/recording-logger.ts'
+} from '#io/auth/verification-key.ts'
+import { JwtVerifier } from '#io/auth/jwt-verifier.ts'
+import { parseJwks } from '#io/auth/jwks-document.ts'
+import { StaticKeys } from '#io/auth/key-sources.ts'
+import { RecordingLogger } from '#test/support/piko/recording-logger.ts'
 import { run } from '../run.ts'
 
 /** Tests the key and token commands against a node's token verifier. */

@@ -1,23 +1,23 @@
 import { randomUUID } from 'node:crypto'
-import { buildAccountPatterns } from '../../auth/account.ts'
+import { buildAccountPatterns } from '#io/auth/account.ts'
 import {
   SHARE_LINK_CHARACTERS_MAX,
   SHARE_LINK_ENDPOINTS_MAX,
   SHARE_LINK_PARAMETER,
   readLink,
-} from '../../auth/link-claim.ts'
+} from '#io/auth/link-claim.ts'
 import {
   buildScopedAdminClaim,
   isClusterWideScope,
   validateAdminScope,
-} from '../../auth/admin-scopes.ts'
-import { withFileVariant } from '../../config/schema/file-fields.ts'
-import { duration } from '../../config/schema/number-fields.ts'
-import { readValueFile } from '../../config/schema/secret-file.ts'
-import { type ConfigOf, list, section } from '../../config/schema/section.ts'
-import { choice, findSecretWarning, secret, text } from '../../config/schema/text-fields.ts'
-import { allowList } from '../../net/limits/allow-settings.ts'
-import { normalizeToken } from '../../std/key-text.ts'
+} from '#io/auth/admin-scopes.ts'
+import { withFileVariant } from '#io/config/schema/file-fields.ts'
+import { duration } from '#io/config/schema/number-fields.ts'
+import { readValueFile } from '#io/config/schema/secret-file.ts'
+import { type ConfigOf, list, section } from '#io/config/schema/section.ts'
+import { choice, findSecretWarning, secret, text } from '#io/config/schema/text-fields.ts'
+import { allowList } from '#io/net/limits/allow-settings.ts'
+import { normalizeToken } from '#std/key-text.ts'
 import { definePlainCommand } from '../command.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'

@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs'
 import { isAbsolute, join } from 'node:path'
-import type { Environment } from '../../config/read/expand-env.ts'
-import { readText } from '../../config/schema/read-text.ts'
-import type { ClientTlsSettings } from '../../net/tls/client-tls-files.ts'
-import { shapeValidator, tryParseJson } from '../../std/shape.ts'
+import type { Environment } from '#io/config/read/expand-env.ts'
+import { readText } from '#io/config/schema/read-text.ts'
+import type { ClientTlsSettings } from '#io/net/tls/client-tls-files.ts'
+import { shapeValidator, tryParseJson } from '#std/shape.ts'
 import { UsageError } from '../usage.ts'
 
 /** A URL and the credentials that `piko login` verified for it. Empty strings mean unset. */

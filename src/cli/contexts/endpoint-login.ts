@@ -1,4 +1,4 @@
-import { type ClientTlsSettings, loadClientTls } from '../../net/tls/client-tls-files.ts'
+import { type ClientTlsSettings, loadClientTls } from '#io/net/tls/client-tls-files.ts'
 import type { Login } from './context-file.ts'
 import { getFreshToken } from './fresh-token.ts'
 import { SavedLogin } from './saved-login.ts'

@@ -1,5 +1,5 @@
-import type { ForwardTcpConfig } from '../../forward/settings.ts'
-import { isSecureUrl } from '../../net/http/secure-url.ts'
+import type { ForwardTcpConfig } from '#forward/settings.ts'
+import { isSecureUrl } from '#io/net/http/secure-url.ts'
 import { UsageError } from '../usage.ts'
 import { type EndpointLogin, getEndpointLogin } from './endpoint-login.ts'
 import { watchLoginExpiry } from './login-expiry.ts'

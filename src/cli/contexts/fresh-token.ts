@@ -1,8 +1,8 @@
 import { setTimeout as wait } from 'node:timers/promises'
-import type { ConnectTarget } from '../../sdk/connect/connect.ts'
-import { hasServerCode } from '../../sdk/connect/connect-error.ts'
-import { PikoError } from '../../sdk/connect/piko-error.ts'
-import { describeError } from '../../std/errors.ts'
+import type { ConnectTarget } from '#sdk/connect/connect.ts'
+import { hasServerCode } from '#sdk/connect/connect-error.ts'
+import { PikoError } from '#sdk/connect/piko-error.ts'
+import { describeError } from '#std/errors.ts'
 import { StateDirLock } from '../state-dir-lock.ts'
 import { getContextPath, type ProviderSession } from './context-file.ts'
 import { toQueryTarget } from './query-target.ts'
@@ -80,7 +80,7 @@ async function tryRefresh(saved: SavedLogin, token: string, route: NodeRoute): P
     const login = saved.read()
     if (login.token !== token || !login.oidc?.refreshToken) return
     // A node accepts tokens issued after a revocation, so refreshing would undo the revocation.
-    const { fetchAccountInfo } = await import('../../sdk/connect/node-queries.ts')
+    const { fetchAccountInfo } = await import('#sdk/connect/node-queries.ts')
     await fetchAccountInfo({ ...toQueryTarget(login), ...route }).catch(async (error: unknown) => {
       if (hasServerCode(error, 'revoked-token')) await saved.replace(token, undefined)
       else if (error instanceof PikoError && error.status === 401) return

@@ -1,5 +1,5 @@
-import { loadClientTls } from '../../net/tls/client-tls-files.ts'
-import type { QueryTarget } from '../../sdk/connect/node-queries.ts'
+import { loadClientTls } from '#io/net/tls/client-tls-files.ts'
+import type { QueryTarget } from '#sdk/connect/node-queries.ts'
 import type { Login } from './context-file.ts'
 
 const TIMEOUT_MS = 15_000

@@ -1,5 +1,5 @@
-import type { Environment } from '../../config/read/expand-env.ts'
-import { PikoError } from '../../sdk/connect/piko-error.ts'
+import type { Environment } from '#io/config/read/expand-env.ts'
+import { PikoError } from '#sdk/connect/piko-error.ts'
 import { type Login, readContexts } from './context-file.ts'
 import { updateContexts } from './update-contexts.ts'
 

@@ -1,7 +1,7 @@
-import { yamlName } from '../../config/schema/names.ts'
-import { SecretText } from '../../config/schema/secret-text.ts'
-import type { ValueSources } from '../../config/schema/setting-values.ts'
-import type { ClientTlsSettings } from '../../net/tls/client-tls-files.ts'
+import { yamlName } from '#io/config/schema/names.ts'
+import { SecretText } from '#io/config/schema/secret-text.ts'
+import type { ValueSources } from '#io/config/schema/setting-values.ts'
+import type { ClientTlsSettings } from '#io/net/tls/client-tls-files.ts'
 import type { CommandContext } from '../command.ts'
 import { getCurrentContext, type LoginKind, readContexts } from './context-file.ts'
 

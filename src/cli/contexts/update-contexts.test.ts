@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import * as atomicWrite from '../../files/atomic-write.ts'
+import * as atomicWrite from '#io/files/atomic-write.ts'
 import { readContexts } from './context-file.ts'
 import { updateContexts } from './update-contexts.ts'
 

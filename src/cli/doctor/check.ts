@@ -1,5 +1,5 @@
-import { wrapText } from '../../config/describe/wrap.ts'
-import { describeError } from '../../std/errors.ts'
+import { wrapText } from '#io/config/describe/wrap.ts'
+import { describeError } from '#std/errors.ts'
 
 /** The result of one check. */
 export interface Check {

@@ -1,5 +1,5 @@
-import type { NodeReport, NodeView } from '../../server/admin/status-source.ts'
-import { isLoopback, parseHostPort } from '../../std/host-port.ts'
+import type { NodeReport, NodeView } from '#server/admin/status-source.ts'
+import { isLoopback, parseHostPort } from '#std/host-port.ts'
 import type { AdminConfig, StatusTarget } from '../api/settings.ts'
 import { fetchStatus } from '../api/admin-client.ts'
 import type { ClusterNodeStatus } from '../api/status-documents.ts'

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { ReportWithClockOffset, NodeResponse } from './cluster-answers.ts'
-import { PROBLEM_CODES } from '../../server/problems/problem-list.ts'
+import { PROBLEM_CODES } from '#server/base/problems/problem-list.ts'
 import { runClusterChecks } from './cluster-checks.ts'
 
 const REPORT: ReportWithClockOffset = {

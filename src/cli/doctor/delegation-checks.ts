@@ -1,6 +1,6 @@
 import { Resolver } from 'node:dns/promises'
-import type { CertificatesDocument } from '../../server/features/acme/certificate-documents.ts'
-import { describeError, errorCode } from '../../std/errors.ts'
+import type { CertificatesDocument } from '#server/features/acme/certificate-documents.ts'
+import { describeError, errorCode } from '#std/errors.ts'
 import type { Check } from './check.ts'
 
 type Delegation = NonNullable<CertificatesDocument['delegations']>[number]

@@ -1,8 +1,8 @@
-import { hasServerCode } from '../../sdk/connect/connect-error.ts'
-import { PikoError } from '../../sdk/connect/piko-error.ts'
-import { hasIdentityKey, loadName } from '../../sdk/enrollment/state-dir.ts'
-import { EnrolledAgent } from '../../sdk/enrollment/enrolled-agent.ts'
-import { unverifiedClaims } from '../../net/http/token-claims.ts'
+import { hasServerCode } from '#sdk/connect/connect-error.ts'
+import { PikoError } from '#sdk/connect/piko-error.ts'
+import { hasIdentityKey, loadName } from '#sdk/enrollment/state-dir.ts'
+import { EnrolledAgent } from '#sdk/enrollment/enrolled-agent.ts'
+import { unverifiedClaims } from '#io/net/http/token-claims.ts'
 import { CheckError } from './check.ts'
 import type { PikoTarget } from './tunnel-check.ts'
 

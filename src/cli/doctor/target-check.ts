@@ -1,10 +1,10 @@
 import { Socket } from 'node:net'
-import { NetworkDialer, NetworkResolvers } from '../../agent/network/network-dialer.ts'
-import { LimitedAllowlist } from '../../agent/network/limited-allowlist.ts'
-import { SocketDialer } from '../../net/socket/socket-dialer.ts'
-import { ForbiddenDialError } from '../../net/socket/tcp-connection.ts'
-import { formatDuration } from '../../std/duration.ts'
-import { formatHostPort, type HostPort } from '../../std/host-port.ts'
+import { NetworkDialer, NetworkResolvers } from '#agent/network/network-dialer.ts'
+import { LimitedAllowlist } from '#agent/network/limited-allowlist.ts'
+import { SocketDialer } from '#io/net/socket/socket-dialer.ts'
+import { ForbiddenDialError } from '#io/net/socket/tcp-connection.ts'
+import { formatDuration } from '#std/duration.ts'
+import { formatHostPort, type HostPort } from '#std/host-port.ts'
 import type { Check } from './check.ts'
 
 /** A network listener and its allowlist. */

@@ -1,7 +1,7 @@
 import { UsageError } from '../usage.ts'
 import { CONTAINER_PORTS } from './node-settings.ts'
 import { getNameServerAddress, type InitConfig, isBehindController } from './settings.ts'
-import { isWithinDomain } from '../../std/host-name.ts'
+import { isWithinDomain } from '#std/host-name.ts'
 
 const COMMON_FLAGS = ['domain', 'share-domain', 'email', 'for', 'dir']
 const ACME_FLAGS = ['wildcard', 'acme.directory', 'acme.root-cas']

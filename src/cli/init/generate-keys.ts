@@ -1,5 +1,5 @@
 import { randomBytes, randomUUID } from 'node:crypto'
-import { DAY_MS } from '../../std/duration.ts'
+import { DAY_MS } from '#std/duration.ts'
 
 const ADMIN_TOKEN_TTL_S = (365 * DAY_MS) / 1_000
 

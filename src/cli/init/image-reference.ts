@@ -1,4 +1,4 @@
-import { VERSION } from '../../std/version.ts'
+import { VERSION } from '#std/version.ts'
 
 const REGISTRY = String.raw`(?:[a-zA-Z\d][a-zA-Z\d.-]*|\[[a-fA-F\d:]+\])(?::\d+)?`
 const COMPONENT = String.raw`[a-z\d]+(?:(?:\.|__?|-+)[a-z\d]+)*`

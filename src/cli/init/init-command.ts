@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { errorCode } from '../../std/errors.ts'
+import { errorCode } from '#std/errors.ts'
 import { type Command, definePlainCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { UsageError } from '../usage.ts'

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { shellQuote } from '../../std/shell-quote.ts'
+import { shellQuote } from '#std/shell-quote.ts'
 import {
   getNameServerAddress,
   getPublicHost,
@@ -8,7 +8,7 @@ import {
   listEndpointDomains,
 } from './settings.ts'
 import type { FileSet } from './write-files.ts'
-import { getRegisteredDomain } from '../../std/host-name.ts'
+import { getRegisteredDomain } from '#std/host-name.ts'
 
 /** What `piko init` writes and prints for a target. */
 export interface Plan extends FileSet {

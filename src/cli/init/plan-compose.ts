@@ -1,4 +1,4 @@
-import { formatHostPort, type HostPort, isIpAddress, isLoopback } from '../../std/host-port.ts'
+import { formatHostPort, type HostPort, isIpAddress, isLoopback } from '#std/host-port.ts'
 import { UsageError } from '../usage.ts'
 import { comment, formatYaml, type Mapping } from './format-yaml.ts'
 import type { Keys } from './generate-keys.ts'

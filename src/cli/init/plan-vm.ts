@@ -1,6 +1,6 @@
 import { resolve } from 'node:path'
-import { formatHostPort } from '../../std/host-port.ts'
-import { shellQuote } from '../../std/shell-quote.ts'
+import { formatHostPort } from '#std/host-port.ts'
+import { shellQuote } from '#std/shell-quote.ts'
 import { formatSudoCommand } from '../own-command.ts'
 import { formatYaml } from './format-yaml.ts'
 import type { Keys } from './generate-keys.ts'

@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto'
-import { readText } from '../../config/schema/read-text.ts'
-import { extractCertificates } from '../../net/tls/system-trust.ts'
+import { readText } from '#io/config/schema/read-text.ts'
+import { extractCertificates } from '#io/net/tls/system-trust.ts'
 import { UsageError } from '../usage.ts'
 
 /**

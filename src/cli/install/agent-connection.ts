@@ -1,8 +1,8 @@
 import { resolve } from 'node:path'
-import { agentConfig } from '../../agent/settings.ts'
-import { configFlags, loadArguments, loadConfig } from '../../config/read/load-config.ts'
-import { section } from '../../config/schema/section.ts'
-import type { ClientTlsOptions } from '../../net/tls/client-tls.ts'
+import { agentConfig } from '#agent/settings.ts'
+import { configFlags, loadArguments, loadConfig } from '#io/config/read/load-config.ts'
+import { section } from '#io/config/schema/section.ts'
+import type { ClientTlsOptions } from '#io/net/tls/client-tls.ts'
 import type { AgentInvocation } from './installed-agents.ts'
 import { splitAgentArguments } from './listener-files.ts'
 

@@ -1,11 +1,11 @@
 import { join, resolve } from 'node:path'
-import { agentConfig } from '../../agent/settings.ts'
-import { ConfigError } from '../../config/diagnostics/diagnostic.ts'
-import type { Environment } from '../../config/read/expand-env.ts'
-import { loadCommand } from '../../config/read/load-config.ts'
-import { section } from '../../config/schema/section.ts'
-import { defaultAgentName } from '../../sdk/enrollment/machine.ts'
-import { tryParseJson } from '../../std/shape.ts'
+import { agentConfig } from '#agent/settings.ts'
+import { ConfigError } from '#io/config/diagnostics/diagnostic.ts'
+import type { Environment } from '#io/config/read/expand-env.ts'
+import { loadCommand } from '#io/config/read/load-config.ts'
+import { section } from '#io/config/schema/section.ts'
+import { defaultAgentName } from '#sdk/enrollment/machine.ts'
+import { tryParseJson } from '#std/shape.ts'
 import { type Installation, listAgentNames, readInstallation } from './installation.ts'
 import {
   LISTENER_ARGUMENTS_FILE,

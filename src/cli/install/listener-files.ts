@@ -1,8 +1,8 @@
-import { listenerSection } from '../../agent/listener-settings.ts'
-import { agentConfig } from '../../agent/settings.ts'
-import { type CommandLine, parseFlags } from '../../config/read/flags.ts'
-import { configFlags } from '../../config/read/load-config.ts'
-import { type Section, walkLeaves } from '../../config/schema/section.ts'
+import { listenerSection } from '#agent/listener-settings.ts'
+import { agentConfig } from '#agent/settings.ts'
+import { type CommandLine, parseFlags } from '#io/config/read/flags.ts'
+import { configFlags } from '#io/config/read/load-config.ts'
+import { type Section, walkLeaves } from '#io/config/schema/section.ts'
 
 /**
  * A command line has room for one listener. An agent with more runs `piko agent start`, and has two

@@ -1,4 +1,4 @@
-import { describeError } from '../../std/errors.ts'
+import { describeError } from '#std/errors.ts'
 import type { CommandContext } from '../command.ts'
 import { getSlots } from './installation.ts'
 import { LOCAL_MACHINE as machine } from './machine.ts'

@@ -1,5 +1,5 @@
 import { join, resolve } from 'node:path'
-import { formatHostPort, type HostPort } from '../../std/host-port.ts'
+import { formatHostPort, type HostPort } from '#std/host-port.ts'
 import { UsageError } from '../usage.ts'
 import { type FileAccess, planFileAccess, lookUpId } from './file-access.ts'
 import {

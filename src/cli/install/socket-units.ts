@@ -1,6 +1,6 @@
 import { isIP } from 'node:net'
-import type { ServerConfig } from '../../server/settings.ts'
-import { formatHostPort, type HostPort, isLoopback } from '../../std/host-port.ts'
+import type { ServerConfig } from '#server/settings.ts'
+import { formatHostPort, type HostPort, isLoopback } from '#std/host-port.ts'
 import { INSTALL_MARKER } from './unit-file.ts'
 
 export const SOCKET_TEMPLATE_NAME = 'piko-server@.socket'

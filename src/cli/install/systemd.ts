@@ -1,8 +1,8 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { setTimeout as wait } from 'node:timers/promises'
-import { writeAtomicallySync } from '../../files/atomic-write.ts'
-import { shellQuote } from '../../std/shell-quote.ts'
+import { writeAtomicallySync } from '#io/files/atomic-write.ts'
+import { shellQuote } from '#std/shell-quote.ts'
 import { parseSystemdVersion } from '../notify-command.ts'
 import { formatSudoCommand } from '../own-command.ts'
 import {

@@ -1,7 +1,7 @@
-import { duration } from '../../config/schema/number-fields.ts'
-import { section } from '../../config/schema/section.ts'
-import { text } from '../../config/schema/text-fields.ts'
-import { DEFAULT_UPDATE_GROUP, validateUpdateGroup } from '../../protocol/updates.ts'
+import { duration } from '#io/config/schema/number-fields.ts'
+import { section } from '#io/config/schema/section.ts'
+import { text } from '#io/config/schema/text-fields.ts'
+import { DEFAULT_UPDATE_GROUP, validateUpdateGroup } from '#core/protocol/updates.ts'
 
 /** The flags of `piko install agent` that control automatic updates. */
 export const updateFlags = section({

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
-import { UPDATE_STATUS_VARIABLE } from '../../protocol/updates.ts'
-import { VERSION } from '../../std/version.ts'
+import { UPDATE_STATUS_VARIABLE } from '#core/protocol/updates.ts'
+import { VERSION } from '#std/version.ts'
 import { getSlots, type Slot } from './installation.ts'
 import { commandStep, fileStep, type Machine, type Step } from './machine.ts'
 import { ARGUMENTS_VARIABLE, LOCK_PATH } from './run-detached.ts'

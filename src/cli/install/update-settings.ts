@@ -1,7 +1,7 @@
 import { join } from 'node:path'
-import { formatKeyFingerprint } from '../../auth/key-fingerprint.ts'
-import { parseUpdateKeys } from '../../auth/release-signature.ts'
-import { shapeValidator, tryParseJson } from '../../std/shape.ts'
+import { formatKeyFingerprint } from '#io/auth/key-fingerprint.ts'
+import { parseUpdateKeys } from '#io/auth/release-signature.ts'
+import { shapeValidator, tryParseJson } from '#std/shape.ts'
 import type { Slot } from './installation.ts'
 import type { Machine } from './machine.ts'
 

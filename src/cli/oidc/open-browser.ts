@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { delimiter } from 'node:path'
-import type { Environment } from '../../config/read/expand-env.ts'
+import type { Environment } from '#io/config/read/expand-env.ts'
 
 /**
  * Returns the commands that may open a URL, in order. `BROWSER` is a list like `PATH`, whose

@@ -1,9 +1,9 @@
 import * as openId from 'openid-client'
-import { readMetadata } from '../../auth/issuer-metadata.ts'
-import { readDocument } from '../../auth/jwks-document.ts'
-import { createProviderFetch } from '../../auth/provider-fetch.ts'
-import { isSecureUrl } from '../../net/http/secure-url.ts'
-import { isObject, tryParseJson } from '../../std/shape.ts'
+import { readMetadata } from '#io/auth/issuer-metadata.ts'
+import { readDocument } from '#io/auth/jwks-document.ts'
+import { createProviderFetch } from '#io/auth/provider-fetch.ts'
+import { isSecureUrl } from '#io/net/http/secure-url.ts'
+import { isObject, tryParseJson } from '#std/shape.ts'
 import type { ProviderSettings } from '../contexts/context-file.ts'
 
 const DISCOVERY_TIMEOUT_MS = 5_000

@@ -2,10 +2,10 @@ import { hash } from 'node:crypto'
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { isSea } from 'node:sea'
-import { BUNDLE_PLATFORM, type ReleaseFile } from '../../auth/release-signature.ts'
+import { BUNDLE_PLATFORM, type ReleaseFile } from '#io/auth/release-signature.ts'
 import { getBundleSource } from '../../build-info.ts'
-import { isReleaseVersion } from '../../protocol/updates.ts'
-import { VERSION } from '../../std/version.ts'
+import { isReleaseVersion } from '#core/protocol/updates.ts'
+import { VERSION } from '#std/version.ts'
 import { UsageError } from '../usage.ts'
 
 export interface Build {

@@ -1,5 +1,5 @@
-import { readValueFile } from '../../config/schema/secret-file.ts'
-import { toError } from '../../std/errors.ts'
+import { readValueFile } from '#io/config/schema/secret-file.ts'
+import { toError } from '#std/errors.ts'
 import { UsageError } from '../usage.ts'
 
 /** Reads and parses the key file that a flag names. Rejects with a UsageError. */

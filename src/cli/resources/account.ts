@@ -1,5 +1,5 @@
-import { parseAccountName } from '../../auth/account.ts'
-import type { TunnelDocument } from '../../server/features/presence/tunnel-operations.ts'
+import { parseAccountName } from '#io/auth/account.ts'
+import type { TunnelDocument } from '#server/features/presence/tunnel-operations.ts'
 import { customCommand } from '../api/api-command.ts'
 import type { Command } from '../command.ts'
 import { TUNNELS } from './tunnel.ts'

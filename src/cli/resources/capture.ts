@@ -1,10 +1,10 @@
-import { duration } from '../../config/schema/number-fields.ts'
-import { section } from '../../config/schema/section.ts'
+import { duration } from '#io/config/schema/number-fields.ts'
+import { section } from '#io/config/schema/section.ts'
 import type {
   CaptureDocument,
   CapturedRequestDocument,
-} from '../../server/features/inspector/capture-operations.ts'
-import { formatDuration } from '../../std/duration.ts'
+} from '#server/features/inspector/capture-operations.ts'
+import { formatDuration } from '#std/duration.ts'
 import { listCommand, writeCommand } from '../api/api-command.ts'
 import type { Collection } from '../api/api-session.ts'
 import { filter, IN_TENANT, tenantFlag } from '../api/scope-flags.ts'

@@ -1,13 +1,13 @@
-import { section } from '../../config/schema/section.ts'
-import type { MembersDocument } from '../../server/features/nodes/member-operations.ts'
+import { section } from '#io/config/schema/section.ts'
+import type { MembersDocument } from '#server/features/nodes/member-operations.ts'
 import type {
   TrafficPointDocument,
   TrafficDocument,
-} from '../../server/features/traffic/traffic-operations.ts'
+} from '#server/features/traffic/traffic-operations.ts'
 import { customCommand, getCommand, writeCommand } from '../api/api-command.ts'
 import { endpointFilter, filter, nodeFilter } from '../api/scope-flags.ts'
 import type { Command } from '../command.ts'
-import { escapeControls } from '../../std/terminal-text.ts'
+import { escapeControls } from '#std/terminal-text.ts'
 
 export const COMMANDS: readonly Command[] = [
   getCommand({ name: 'cluster get', summary: "Show the cluster's totals", route: 'GET /cluster' }),

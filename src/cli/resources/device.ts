@@ -1,11 +1,11 @@
-import { flag } from '../../config/schema/number-fields.ts'
-import { section, list } from '../../config/schema/section.ts'
-import { text, choice } from '../../config/schema/text-fields.ts'
-import { labelList } from '../../net/label-settings.ts'
+import { flag } from '#io/config/schema/number-fields.ts'
+import { section, list } from '#io/config/schema/section.ts'
+import { text, choice } from '#io/config/schema/text-fields.ts'
+import { labelList } from '#io/net/label-settings.ts'
 import type {
   AgentVersionsDocument,
   ListedAgentDocument,
-} from '../../server/features/agents/directory/agent-operations.ts'
+} from '#server/features/agents/directory/agent-operations.ts'
 import { getCommand, listCommand, writeCommand } from '../api/api-command.ts'
 import { type Collection, FULL_PAGE, omitEmpty } from '../api/api-session.ts'
 import { IN_TENANT, searchFilter, tenantFilter, tenantFlag } from '../api/scope-flags.ts'

@@ -1,15 +1,15 @@
-import type { EndpointDocument } from '../../server/features/presence/endpoint-operations.ts'
+import type { EndpointDocument } from '#server/features/presence/endpoint-operations.ts'
 import type {
   EndpointTrafficDocument,
   EndpointHealthDocument,
   TrafficDocument,
-} from '../../server/features/traffic/traffic-operations.ts'
+} from '#server/features/traffic/traffic-operations.ts'
 import {
   formatOutcome,
   shortenReason,
   type OutcomeCounts,
   REQUEST_OUTCOMES,
-} from '../../server/proxy/request-outcome.ts'
+} from '#server/proxy/request-outcome.ts'
 import { type ApiSession, ignoreNotFound } from '../api/api-session.ts'
 import { formatAge } from '../api/terminal-table.ts'
 

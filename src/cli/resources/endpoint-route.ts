@@ -1,4 +1,4 @@
-import type { EndpointDetailDocument } from '../../server/features/presence/endpoint-operations.ts'
+import type { EndpointDetailDocument } from '#server/features/presence/endpoint-operations.ts'
 import type { ApiSession } from '../api/api-session.ts'
 import { fetchClientCommands } from '../api/fetch-client-commands.ts'
 import { SERVICES } from './service.ts'

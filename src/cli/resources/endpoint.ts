@@ -1,21 +1,21 @@
-import { parseAccountName } from '../../auth/account.ts'
-import { flag, duration } from '../../config/schema/number-fields.ts'
-import { section } from '../../config/schema/section.ts'
-import { text, choice } from '../../config/schema/text-fields.ts'
+import { parseAccountName } from '#io/auth/account.ts'
+import { flag, duration } from '#io/config/schema/number-fields.ts'
+import { section } from '#io/config/schema/section.ts'
+import { text, choice } from '#io/config/schema/text-fields.ts'
 import type {
   EndpointAccessDocument,
   PublicEntryDocument,
-} from '../../server/features/access/overview-documents.ts'
-import type { ExplanationDocument } from '../../server/features/access/rule-operations.ts'
-import type { BlockDocument } from '../../server/features/blocks/blocks.ts'
-import type { LimitsDocument } from '../../server/features/limits/limit-documents.ts'
+} from '#server/features/access/overview-documents.ts'
+import type { ExplanationDocument } from '#server/features/access/rule-operations.ts'
+import type { BlockDocument } from '#server/features/blocks/blocks.ts'
+import type { LimitsDocument } from '#server/features/limits/limit-documents.ts'
 import type {
   EndpointDocument,
   EndpointDetailDocument,
-} from '../../server/features/presence/endpoint-operations.ts'
-import type { EndpointTrafficDocument } from '../../server/features/traffic/traffic-operations.ts'
-import { formatOutcome } from '../../server/proxy/request-outcome.ts'
-import { formatDuration } from '../../std/duration.ts'
+} from '#server/features/presence/endpoint-operations.ts'
+import type { EndpointTrafficDocument } from '#server/features/traffic/traffic-operations.ts'
+import { formatOutcome } from '#server/proxy/request-outcome.ts'
+import { formatDuration } from '#std/duration.ts'
 import { customCommand, listCommand, writeCommand, type ApiInvocation } from '../api/api-command.ts'
 import {
   type ApiSession,

@@ -1,4 +1,4 @@
-import type { CreatedJoinKeyDocument } from '../../server/features/agents/enrollment/join-key-operations.ts'
+import type { CreatedJoinKeyDocument } from '#server/features/agents/enrollment/join-key-operations.ts'
 import { type ClientCommands, JOIN_KEY_FILE } from '../api/client-commands.ts'
 import { comment, formatYaml } from '../init/format-yaml.ts'
 import { splitImage } from '../init/image-reference.ts'

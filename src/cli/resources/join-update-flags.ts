@@ -1,5 +1,5 @@
-import { formatUpdateKeys, parseUpdateKeys } from '../../auth/release-signature.ts'
-import { shellQuote } from '../../std/shell-quote.ts'
+import { formatUpdateKeys, parseUpdateKeys } from '#io/auth/release-signature.ts'
+import { shellQuote } from '#std/shell-quote.ts'
 import { readKeyFile } from '../release/read-key-file.ts'
 import { UsageError } from '../usage.ts'
 

@@ -1,7 +1,4 @@
-import type {
-  LimitsDocument,
-  UnbannedDocument,
-} from '../../server/features/limits/limit-documents.ts'
+import type { LimitsDocument, UnbannedDocument } from '#server/features/limits/limit-documents.ts'
 import { customCommand } from '../api/api-command.ts'
 import type { Command } from '../command.ts'
 import { AdminError } from '../api/admin-client.ts'

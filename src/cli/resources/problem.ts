@@ -1,4 +1,4 @@
-import type { ProblemDocument } from '../../server/features/problems/problems.ts'
+import type { ProblemDocument } from '#server/features/problems/problems.ts'
 import { listCommand } from '../api/api-command.ts'
 import type { Collection } from '../api/api-session.ts'
 import type { Command } from '../command.ts'

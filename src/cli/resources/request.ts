@@ -1,16 +1,12 @@
-import { flag } from '../../config/schema/number-fields.ts'
-import { section } from '../../config/schema/section.ts'
-import { AdminClient } from '../../sdk/admin/admin-port.ts'
-import { EventParser } from '../../sdk/admin/event-parser.ts'
+import { flag } from '#io/config/schema/number-fields.ts'
+import { section } from '#io/config/schema/section.ts'
+import { AdminClient } from '#sdk/admin/admin-port.ts'
+import { EventParser } from '#sdk/admin/event-parser.ts'
 import type {
   RequestDocument,
   RequestsDocument,
-} from '../../server/features/inspector/request-operations.ts'
-import {
-  formatOutcome,
-  REQUEST_OUTCOMES,
-  formatStatus,
-} from '../../server/proxy/request-outcome.ts'
+} from '#server/features/inspector/request-operations.ts'
+import { formatOutcome, REQUEST_OUTCOMES, formatStatus } from '#server/proxy/request-outcome.ts'
 import { customCommand, type ApiInvocation } from '../api/api-command.ts'
 import { formatClock } from '../api/api-output.ts'
 import { ignoreUnavailable, omitEmpty } from '../api/api-session.ts'

@@ -1,10 +1,10 @@
-import { section } from '../../config/schema/section.ts'
-import { text } from '../../config/schema/text-fields.ts'
+import { section } from '#io/config/schema/section.ts'
+import { text } from '#io/config/schema/text-fields.ts'
 import type {
   RolloutDetailDocument,
   RolloutDocument,
   WrittenRolloutDocument,
-} from '../../server/features/downloads/rollout-documents.ts'
+} from '#server/features/downloads/rollout-documents.ts'
 import {
   type ApiCommand,
   type ApiInvocation,

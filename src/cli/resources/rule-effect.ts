@@ -1,7 +1,7 @@
 import type {
   EffectDocument,
   RelatedRuleDocument,
-} from '../../server/features/access/effect-document.ts'
+} from '#server/features/access/effect-document.ts'
 
 /**
  * Renders the effect of writing the access rule `name`, for standard error. The wording fits both a

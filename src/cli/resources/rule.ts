@@ -1,16 +1,16 @@
-import { SHARE_LINK_PARAMETER } from '../../auth/link-claim.ts'
-import { optionalFlag } from '../../config/schema/number-fields.ts'
-import { section, list } from '../../config/schema/section.ts'
-import { text } from '../../config/schema/text-fields.ts'
-import type { PikoEvent } from '../../sdk/admin/documents.ts'
+import { SHARE_LINK_PARAMETER } from '#io/auth/link-claim.ts'
+import { optionalFlag } from '#io/config/schema/number-fields.ts'
+import { section, list } from '#io/config/schema/section.ts'
+import { text } from '#io/config/schema/text-fields.ts'
+import type { PikoEvent } from '#sdk/admin/documents.ts'
 import {
   type AccessMethodName,
   accessRuleSection,
   toRuleSettings,
-} from '../../server/access/rules/settings.ts'
-import { type AuditChanges, formatAuditChanges } from '../../server/events/admin-action.ts'
-import type { RuleDocument } from '../../server/features/access/rule-documents.ts'
-import type { ExplanationDocument } from '../../server/features/access/rule-operations.ts'
+} from '#server/ingress/access/rules/settings.ts'
+import { type AuditChanges, formatAuditChanges } from '#server/base/events/admin-action.ts'
+import type { RuleDocument } from '#server/features/access/rule-documents.ts'
+import type { ExplanationDocument } from '#server/features/access/rule-operations.ts'
 import { customCommand, listCommand } from '../api/api-command.ts'
 import { type Collection, omitEmpty } from '../api/api-session.ts'
 import { filter } from '../api/scope-flags.ts'

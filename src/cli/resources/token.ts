@@ -1,8 +1,8 @@
-import { isHashedAccountName, parseAccountName, toAccountName } from '../../auth/account.ts'
-import { flag } from '../../config/schema/number-fields.ts'
-import { section } from '../../config/schema/section.ts'
-import { text } from '../../config/schema/text-fields.ts'
-import type { RevocationDocument } from '../../server/features/revocations/revocations.ts'
+import { isHashedAccountName, parseAccountName, toAccountName } from '#io/auth/account.ts'
+import { flag } from '#io/config/schema/number-fields.ts'
+import { section } from '#io/config/schema/section.ts'
+import { text } from '#io/config/schema/text-fields.ts'
+import type { RevocationDocument } from '#server/features/revocations/revocations.ts'
 import { listCommand, writeCommand } from '../api/api-command.ts'
 import {
   type ApiSession,

@@ -1,5 +1,5 @@
-import { section } from '../../config/schema/section.ts'
-import type { TunnelDocument } from '../../server/features/presence/tunnel-operations.ts'
+import { section } from '#io/config/schema/section.ts'
+import type { TunnelDocument } from '#server/features/presence/tunnel-operations.ts'
 import { getCommand, listCommand, writeCommand } from '../api/api-command.ts'
 import { type Collection, FULL_PAGE } from '../api/api-session.ts'
 import { endpointFilter, nodeFilter, searchFilter, tenantFilter } from '../api/scope-flags.ts'

@@ -1,8 +1,5 @@
-import { section } from '../../config/schema/section.ts'
-import type {
-  UsageDocument,
-  UsageCountsDocument,
-} from '../../server/features/usage/usage-operations.ts'
+import { section } from '#io/config/schema/section.ts'
+import type { UsageDocument, UsageCountsDocument } from '#server/features/usage/usage-operations.ts'
 import { customCommand } from '../api/api-command.ts'
 import { omitEmpty } from '../api/api-session.ts'
 import { endpointFilter, filter, tenantFilter } from '../api/scope-flags.ts'

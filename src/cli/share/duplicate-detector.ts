@@ -1,5 +1,5 @@
 import { setTimeout as wait } from 'node:timers/promises'
-import type { TunnelGroup } from '../../sdk/tunnels/tunnel-group.ts'
+import type { TunnelGroup } from '#sdk/tunnels/tunnel-group.ts'
 
 type Tunnels = Pick<TunnelGroup, 'countUpstreams' | 'getSessions'>
 

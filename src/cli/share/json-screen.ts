@@ -1,6 +1,6 @@
-import type { FinishedRequest } from '../../agent/http-listener.ts'
-import type { ScreenDetails, Terminal } from '../../agent/screen/agent-screen.ts'
-import type { ListenerState } from '../../agent/screen/listener-state.ts'
+import type { FinishedRequest } from '#agent/http-listener.ts'
+import type { ScreenDetails, Terminal } from '#agent/screen/agent-screen.ts'
+import type { ListenerState } from '#agent/screen/listener-state.ts'
 
 /** The output of `-o json`: one object per line, starting with a `status`. */
 export class JsonScreen {

@@ -1,5 +1,5 @@
-import { fetchEndpointStatus, type QueryTarget } from '../../sdk/connect/node-queries.ts'
-import type { TunnelGroup } from '../../sdk/tunnels/tunnel-group.ts'
+import { fetchEndpointStatus, type QueryTarget } from '#sdk/connect/node-queries.ts'
+import type { TunnelGroup } from '#sdk/tunnels/tunnel-group.ts'
 import { LOST_TUNNEL_MS } from './duplicate-detector.ts'
 
 type Tunnels = Pick<TunnelGroup, 'isConnected' | 'lastError'>

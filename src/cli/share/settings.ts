@@ -1,10 +1,10 @@
-import { agentHttpConfig } from '../../agent/settings.ts'
-import { withFileVariant } from '../../config/schema/file-fields.ts'
-import { flag } from '../../config/schema/number-fields.ts'
-import { section } from '../../config/schema/section.ts'
-import { address, choice, sharedSecret, text } from '../../config/schema/text-fields.ts'
-import { LOG_LEVELS } from '../../log/logger.ts'
-import { isLoopback } from '../../std/host-port.ts'
+import { agentHttpConfig } from '#agent/settings.ts'
+import { withFileVariant } from '#io/config/schema/file-fields.ts'
+import { flag } from '#io/config/schema/number-fields.ts'
+import { section } from '#io/config/schema/section.ts'
+import { address, choice, sharedSecret, text } from '#io/config/schema/text-fields.ts'
+import { LOG_LEVELS } from '#io/log/logger.ts'
+import { isLoopback } from '#std/host-port.ts'
 import { isShareName } from './share-name.ts'
 
 const { connect, log, hostHeader, requestHeaders, responseHeaders, timeoutMs, tls, password } =

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { parseServiceAddress } from '../../agent/service/service-address.ts'
+import { parseServiceAddress } from '#agent/service/service-address.ts'
 import { buildShareName, isShareName } from './share-name.ts'
 
 const build = (addr, { name = '', hasPassword = false } = {}) =>

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import type { ServiceAddress } from '../../agent/service/service-address.ts'
+import type { ServiceAddress } from '#agent/service/service-address.ts'
 import { UsageError } from '../usage.ts'
 
 export interface ShareNameOptions {

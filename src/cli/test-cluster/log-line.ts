@@ -1,4 +1,4 @@
-import { tryParseJson } from '../../std/shape.ts'
+import { tryParseJson } from '#std/shape.ts'
 
 /** A line of a program's log. `fields` is empty unless the line is JSON. */
 export interface LogLine {

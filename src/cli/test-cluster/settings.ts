@@ -1,8 +1,8 @@
-import { duration, flag, integer } from '../../config/schema/number-fields.ts'
-import { list, section } from '../../config/schema/section.ts'
-import type { ConfigOf } from '../../config/schema/section.ts'
-import { address, choice } from '../../config/schema/text-fields.ts'
-import { LOG_LEVELS } from '../../log/logger.ts'
+import { duration, flag, integer } from '#io/config/schema/number-fields.ts'
+import { list, section } from '#io/config/schema/section.ts'
+import type { ConfigOf } from '#io/config/schema/section.ts'
+import { address, choice } from '#io/config/schema/text-fields.ts'
+import { LOG_LEVELS } from '#io/log/logger.ts'
 
 /** Defines the settings for one load balancer port. */
 function port(defaultAddress: string, help: string) {

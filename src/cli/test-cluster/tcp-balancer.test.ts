@@ -3,7 +3,7 @@ import { connect, createServer } from 'node:net'
 import type { AddressInfo, Server, Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { expect, onTestFinished, test } from 'vitest'
-import type { HostPort } from '../../std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { TcpBalancer } from './tcp-balancer.ts'
 
 const HOST = '127.0.0.1'

@@ -1,8 +1,8 @@
 import { connect, createServer } from 'node:net'
 import type { Server, Socket } from 'node:net'
-import { joinSockets } from '../../net/socket/join-sockets.ts'
-import { boundPort, listen } from '../../net/socket/listen.ts'
-import type { HostPort } from '../../std/host-port.ts'
+import { joinSockets } from '#io/net/socket/join-sockets.ts'
+import { boundPort, listen } from '#io/net/socket/listen.ts'
+import type { HostPort } from '#std/host-port.ts'
 
 /** The load balancing policy. */
 export type BalancerPolicy = 'round-robin' | 'least-connections'

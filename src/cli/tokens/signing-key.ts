@@ -8,8 +8,8 @@ import {
   randomBytes,
 } from 'node:crypto'
 import { calculateJwkThumbprint, SignJWT } from 'jose'
-import { getKeyAlgorithms, isPublicKey } from '../../auth/verification-key.ts'
-import { parsePemBlocks, type PemBlock } from '../../std/key-text.ts'
+import { getKeyAlgorithms, isPublicKey } from '#io/auth/verification-key.ts'
+import { parsePemBlocks, type PemBlock } from '#std/key-text.ts'
 
 /** A key that signs tokens. */
 export interface SigningKey {

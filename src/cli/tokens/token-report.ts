@@ -1,10 +1,10 @@
 import { createPublicKey, type KeyObject } from 'node:crypto'
 import { compactVerify, decodeJwt, decodeProtectedHeader, type JWTPayload } from 'jose'
-import { readGrant } from '../../auth/grant.ts'
-import { parseJwks } from '../../auth/jwks-document.ts'
-import { formatKeyFingerprint } from '../../auth/key-fingerprint.ts'
-import { getKeyAlgorithms, hashKey, splitPublicPems } from '../../auth/verification-key.ts'
-import { unquote } from '../../std/key-text.ts'
+import { readGrant } from '#io/auth/grant.ts'
+import { parseJwks } from '#io/auth/jwks-document.ts'
+import { formatKeyFingerprint } from '#io/auth/key-fingerprint.ts'
+import { getKeyAlgorithms, hashKey, splitPublicPems } from '#io/auth/verification-key.ts'
+import { unquote } from '#std/key-text.ts'
 import { readSigningKey } from './signing-key.ts'
 
 /** A decoded token. The property names and order match the command's output. */

@@ -10,7 +10,7 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { retryAfterMs } from '../../net/outbound/http-request.ts'
+import { retryAfterMs } from '#io/net/outbound/http-request.ts'
 import { REQUEST_TIMEOUT_MS, type UpdateClient } from './update-client.ts'
 import { classifyFailure, UpgradeError } from './upgrade-error.ts'
 

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
-import { DOWNLOAD_PATH } from '../../net/http/port-routes.ts'
+import { DOWNLOAD_PATH } from '#io/net/http/port-routes.ts'
 import type { CommandContext } from '../command.ts'
 import { readVersion } from '../install/describe-upgrade.ts'
 import { LOCAL_MACHINE as machine } from '../install/machine.ts'

@@ -3,10 +3,10 @@ import {
   formatUpdateKeys,
   parseUpdateKeys,
   verifyRelease,
-} from '../../auth/release-signature.ts'
-import { DOWNLOAD_PATH } from '../../net/http/port-routes.ts'
-import { isSelected, type UpdateOffer } from '../../protocol/updates.ts'
-import { isNewerVersion } from '../../auth/is-newer-version.ts'
+} from '#io/auth/release-signature.ts'
+import { DOWNLOAD_PATH } from '#io/net/http/port-routes.ts'
+import { isSelected, type UpdateOffer } from '#core/protocol/updates.ts'
+import { isNewerVersion } from '#io/auth/is-newer-version.ts'
 import { rotateKeys, type UpdateSettings } from '../install/update-settings.ts'
 import type { UpdateState } from '../install/update-state.ts'
 import { TRIES_MAX, UpgradeError } from './upgrade-error.ts'

@@ -1,17 +1,17 @@
 import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'
-import { isSecureUrl } from '../../net/http/secure-url.ts'
-import { readText, sendRequest } from '../../net/outbound/http-request.ts'
-import { ClientTls } from '../../net/tls/client-tls.ts'
-import { loadDefaultCas } from '../../net/tls/system-trust.ts'
+import { isSecureUrl } from '#io/net/http/secure-url.ts'
+import { readText, sendRequest } from '#io/net/outbound/http-request.ts'
+import { ClientTls } from '#io/net/tls/client-tls.ts'
+import { loadDefaultCas } from '#io/net/tls/system-trust.ts'
 import {
   DEFAULT_UPDATE_GROUP,
   parseUpdateOffer,
   UPDATE_OFFER_BYTES_MAX,
   UPDATE_PATH,
   type UpdateOffer,
-} from '../../protocol/updates.ts'
-import { buildHttpUrl, parseProxyUrl } from '../../sdk/connect/piko-url.ts'
-import { tryParseJson } from '../../std/shape.ts'
+} from '#core/protocol/updates.ts'
+import { buildHttpUrl, parseProxyUrl } from '#sdk/connect/piko-url.ts'
+import { tryParseJson } from '#std/shape.ts'
 import type { AgentConnection } from '../install/agent-connection.ts'
 import { UpgradeError } from './upgrade-error.ts'
 

@@ -1,7 +1,7 @@
-import { FAILURE_MESSAGE_CHARACTERS_MAX, type UpdateFailure } from '../../protocol/updates.ts'
-import { CodedError, describeError, errorCode } from '../../std/errors.ts'
-import { escapeControls } from '../../std/terminal-text.ts'
-import { truncate } from '../../std/truncate.ts'
+import { FAILURE_MESSAGE_CHARACTERS_MAX, type UpdateFailure } from '#core/protocol/updates.ts'
+import { CodedError, describeError, errorCode } from '#std/errors.ts'
+import { escapeControls } from '#std/terminal-text.ts'
+import { truncate } from '#std/truncate.ts'
 
 /** Automatic updates skip an offer that has used this many tries. */
 export const TRIES_MAX = 3

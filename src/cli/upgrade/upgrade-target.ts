@@ -1,6 +1,6 @@
 import { basename, join } from 'node:path'
 import { parseEnv } from 'node:util'
-import type { Environment } from '../../config/read/expand-env.ts'
+import type { Environment } from '#io/config/read/expand-env.ts'
 import { readAgentConnection } from '../install/agent-connection.ts'
 import { readVersion } from '../install/describe-upgrade.ts'
 import { getSlots, readInstallation, type Slot } from '../install/installation.ts'

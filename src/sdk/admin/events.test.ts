@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { adminPort } from '../../../test/support/admin/admin-port.ts'
+import { adminPort } from '#test/support/admin/admin-port.ts'
 import { events, type EventOptions, type PikoError } from './index.ts'
 
 const sent = (id: string) => `id: ${id}.l1\nevent: node.left\ndata: {"id":"${id}"}\n\n`

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { adminPort } from '../../../test/support/admin/admin-port.ts'
+import { adminPort } from '#test/support/admin/admin-port.ts'
 import { endpoints } from './index.ts'
 
 test('endpoints: follows the pagination cursor to the last page', async () => {

@@ -1,4 +1,4 @@
-import { normalizeToken } from '../../std/key-text.ts'
+import { normalizeToken } from '#std/key-text.ts'
 import type { Enrollment, TokenSource } from './connect-options.ts'
 import { onAbort } from './abort-hooks.ts'
 import { PikoError } from './piko-error.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { identifyError } from '../../protocol/error-strings.ts'
+import { identifyError } from '#core/protocol/error-strings.ts'
 import { getHint } from './connect-advice.ts'
 import { PikoError } from './piko-error.ts'
 

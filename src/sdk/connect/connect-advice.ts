@@ -1,5 +1,5 @@
-import { unverifiedClaims } from '../../net/http/token-claims.ts'
-import type { ServerErrorCode } from '../../protocol/error-strings.ts'
+import { unverifiedClaims } from '#io/net/http/token-claims.ts'
+import type { ServerErrorCode } from '#core/protocol/error-strings.ts'
 import type { PikoError } from './piko-error.ts'
 
 /** The client settings that can cause Piko to reject a connection. */

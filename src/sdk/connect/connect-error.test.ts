@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { DialError } from '../../net/outbound/dial-error.ts'
-import { identifyError } from '../../protocol/error-strings.ts'
+import { DialError } from '#io/net/outbound/dial-error.ts'
+import { identifyError } from '#core/protocol/error-strings.ts'
 import { toConnectError } from './connect-error.ts'
 import { PikoError } from './piko-error.ts'
 

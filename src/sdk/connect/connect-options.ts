@@ -1,4 +1,4 @@
-import type { ClientTlsOptions } from '../../net/tls/client-tls.ts'
+import type { ClientTlsOptions } from '#io/net/tls/client-tls.ts'
 import type { PikoError } from './piko-error.ts'
 
 /**

@@ -1,6 +1,6 @@
-import { readDialError } from '../../net/outbound/dial-error.ts'
-import { readText, sendRequest } from '../../net/outbound/http-request.ts'
-import { networkError } from '../../net/outbound/route.ts'
+import { readDialError } from '#io/net/outbound/dial-error.ts'
+import { readText, sendRequest } from '#io/net/outbound/http-request.ts'
+import { networkError } from '#io/net/outbound/route.ts'
 import {
   ACCOUNT_PATH,
   type AccountInfo,
@@ -11,10 +11,10 @@ import {
   parseEndpointStatus,
   parseLoginInfo,
   QUERY_RESPONSE_BYTES_MAX,
-} from '../../protocol/node-queries.ts'
-import { TENANT_HEADER } from '../../protocol/piko-headers.ts'
-import { toError } from '../../std/errors.ts'
-import { tryParseJson } from '../../std/shape.ts'
+} from '#core/protocol/node-queries.ts'
+import { TENANT_HEADER } from '#core/protocol/piko-headers.ts'
+import { toError } from '#std/errors.ts'
+import { tryParseJson } from '#std/shape.ts'
 import { buildAuthorizationHeaders } from './authorization-headers.ts'
 import { toConnectError } from './connect-error.ts'
 import type { ConnectTarget } from './connect.ts'

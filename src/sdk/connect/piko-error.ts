@@ -1,4 +1,4 @@
-import { CodedError } from '../../std/errors.ts'
+import { CodedError } from '#std/errors.ts'
 
 interface ErrorInfo {
   /** Whether the same call may succeed later without any change by the caller. */

@@ -1,5 +1,5 @@
-import { ENROLLMENT_PATH } from '../../protocol/enrollment.ts'
-import { maskUrl } from '../../std/mask-url.ts'
+import { ENROLLMENT_PATH } from '#core/protocol/enrollment.ts'
+import { maskUrl } from '#std/mask-url.ts'
 import { PikoError } from './piko-error.ts'
 
 /**

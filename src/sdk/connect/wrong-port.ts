@@ -1,5 +1,5 @@
-import { inferPortFromError, describePort, type PortName } from '../../net/http/port-routes.ts'
-import type { DialError } from '../../net/outbound/dial-error.ts'
+import { inferPortFromError, describePort, type PortName } from '#io/net/http/port-routes.ts'
+import type { DialError } from '#io/net/outbound/dial-error.ts'
 
 /**
  * Returns an explanation if the response shows that `url` points to the wrong Piko port. Otherwise

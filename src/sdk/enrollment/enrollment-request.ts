@@ -1,11 +1,11 @@
 import type { Agent, IncomingMessage } from 'node:http'
-import { ENROLLMENT_BYTES_MAX } from '../../protocol/enrollment.ts'
-import { readDialError } from '../../net/outbound/dial-error.ts'
-import { readText, sendRequest } from '../../net/outbound/http-request.ts'
-import { networkError, type RouteTarget } from '../../net/outbound/route.ts'
-import { createBalancingDialer } from '../../net/socket/socket-dialer.ts'
-import { toError } from '../../std/errors.ts'
-import { tryParseJson } from '../../std/shape.ts'
+import { ENROLLMENT_BYTES_MAX } from '#core/protocol/enrollment.ts'
+import { readDialError } from '#io/net/outbound/dial-error.ts'
+import { readText, sendRequest } from '#io/net/outbound/http-request.ts'
+import { networkError, type RouteTarget } from '#io/net/outbound/route.ts'
+import { createBalancingDialer } from '#io/net/socket/socket-dialer.ts'
+import { toError } from '#std/errors.ts'
+import { tryParseJson } from '#std/shape.ts'
 import { toConnectError } from '../connect/connect-error.ts'
 import { PikoError } from '../connect/piko-error.ts'
 
@@ -22,7 +22,8 @@ export interface EnrollmentRequestOptions<Result> extends RouteTarget {
 }
 
 /**
- * Makes one request of the enrollment protocol (protocol/enrollment.ts). Rejects with a PikoError.
+ * Makes one request of the enrollment protocol (core/protocol/enrollment.ts). Rejects with a
+ * PikoError.
  */
 export async function sendEnrollmentRequest<Result>(
   options: EnrollmentRequestOptions<Result>,

@@ -1,9 +1,9 @@
 import { createPrivateKey, generateKeyPairSync, type KeyObject } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { writeAtomicallySync } from '../../files/atomic-write.ts'
-import { isAgentName } from '../../protocol/enrollment.ts'
-import { isObject, tryParseJson } from '../../std/shape.ts'
+import { writeAtomicallySync } from '#io/files/atomic-write.ts'
+import { isAgentName } from '#core/protocol/enrollment.ts'
+import { isObject, tryParseJson } from '#std/shape.ts'
 import { PikoError } from '../connect/piko-error.ts'
 
 /**

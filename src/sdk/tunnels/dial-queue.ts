@@ -1,4 +1,4 @@
-import { OverloadDetector } from '../../yamux/overload-detector.ts'
+import { OverloadDetector } from '#core/yamux/overload-detector.ts'
 
 /**
  * Maximum number of concurrent dials per server. Additional dials would only queue at the server

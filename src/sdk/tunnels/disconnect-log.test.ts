@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { RecordingLogger } from '../../../test/support/piko/recording-logger.ts'
+import { RecordingLogger } from '#test/support/piko/recording-logger.ts'
 import { DisconnectLog } from './disconnect-log.ts'
 
 test.each([

@@ -1,6 +1,6 @@
-import { formatDuration } from '../../std/duration.ts'
-import { describeError } from '../../std/errors.ts'
-import { RepeatFilter } from '../../std/repeat-filter.ts'
+import { formatDuration } from '#std/duration.ts'
+import { describeError } from '#std/errors.ts'
+import { RepeatFilter } from '#std/repeat-filter.ts'
 import type { ClientLogger } from '../connect/connect-options.ts'
 import type { PikoError } from '../connect/piko-error.ts'
 

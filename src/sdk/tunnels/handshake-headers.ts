@@ -7,9 +7,9 @@ import {
   REPLACES_TUNNEL_HEADER,
   UPDATE_STATUS_HEADER,
   WANTS_NODES_HEADER,
-} from '../../protocol/piko-headers.ts'
+} from '#core/protocol/piko-headers.ts'
 import type { ListenerTunnelOptions } from './listener-tunnel-options.ts'
-import { isSlowKeepAlive } from '../../protocol/idle-keep-alive.ts'
+import { isSlowKeepAlive } from '#core/protocol/idle-keep-alive.ts'
 
 /**
  * After a node starts shutting down, the tunnel avoids that node for this many dials. The number is

@@ -1,8 +1,8 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { isIP } from 'node:net'
-import { NO_FEATURES } from '../../protocol/features.ts'
-import type { Features, NodeFeature } from '../../protocol/features.ts'
-import { parseTunnelKey } from '../../protocol/lost-tunnels.ts'
+import { NO_FEATURES } from '#core/protocol/features.ts'
+import type { Features, NodeFeature } from '#core/protocol/features.ts'
+import { parseTunnelKey } from '#core/protocol/lost-tunnels.ts'
 import {
   CLUSTER_HEADER,
   KEEP_ALIVE_HEADER,
@@ -14,11 +14,11 @@ import {
   PUBLIC_URL_HEADER,
   RENEW_IN_HEADER,
   TUNNEL_KEY_HEADER,
-} from '../../protocol/piko-headers.ts'
-import { parseNodeFeatures } from '../../protocol/node-announcement.ts'
-import { parseNotice } from '../../protocol/node-notice.ts'
-import { parseRenewIn } from '../../protocol/token-renewal.ts'
-import { parseKeepAlive } from '../../protocol/idle-keep-alive.ts'
+} from '#core/protocol/piko-headers.ts'
+import { parseNodeFeatures } from '#core/protocol/node-announcement.ts'
+import { parseNotice } from '#core/protocol/node-notice.ts'
+import { parseRenewIn } from '#core/protocol/token-renewal.ts'
+import { parseKeepAlive } from '#core/protocol/idle-keep-alive.ts'
 
 /** What a handshake response reports about the node and its cluster. */
 export interface HandshakeInfo {

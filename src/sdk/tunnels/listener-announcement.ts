@@ -1,13 +1,13 @@
 import { randomBytes } from 'node:crypto'
 import { hostname } from 'node:os'
-import { NO_AFFINITY, type AffinityMode } from '../../protocol/affinity-mode.ts'
-import { serializeAgentAnnouncement } from '../../protocol/agent-announcement.ts'
+import { NO_AFFINITY, type AffinityMode } from '#core/protocol/affinity-mode.ts'
+import { serializeAgentAnnouncement } from '#core/protocol/agent-announcement.ts'
 import {
   DEFAULT_BALANCING,
   type ListenerBalancingOptions,
-} from '../../protocol/listener-balancing.ts'
-import type { AgentFeature } from '../../protocol/features.ts'
-import { VERSION } from '../../std/version.ts'
+} from '#core/protocol/listener-balancing.ts'
+import type { AgentFeature } from '#core/protocol/features.ts'
+import { VERSION } from '#std/version.ts'
 
 /** The features that every tunnel announces. */
 const TUNNEL_FEATURES: readonly AgentFeature[] = [

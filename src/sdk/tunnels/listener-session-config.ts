@@ -1,11 +1,11 @@
-import { isSlowKeepAlive } from '../../protocol/idle-keep-alive.ts'
+import { isSlowKeepAlive } from '#core/protocol/idle-keep-alive.ts'
 import {
   DEFAULT_SESSION_CONFIG,
   FAST_KEEP_ALIVE,
   OUTAGE_TIMEOUT_MS,
   type SessionConfig,
-} from '../../yamux/config.ts'
-import type { OverloadDetector } from '../../yamux/overload-detector.ts'
+} from '#core/yamux/config.ts'
+import type { OverloadDetector } from '#core/yamux/overload-detector.ts'
 import type { HandshakeInfo } from './handshake-info.ts'
 import type { ListenerTunnelOptions } from './listener-tunnel-options.ts'
 

@@ -1,17 +1,17 @@
 import type { IncomingHttpHeaders } from 'node:http'
-import { NO_FEATURES, type Features, type NodeFeature } from '../../protocol/features.ts'
+import { NO_FEATURES, type Features, type NodeFeature } from '#core/protocol/features.ts'
 import {
   OTHER_NODES_HEADER,
   PROBE_HEADER,
   UPDATE_STATUS_HEADER,
-} from '../../protocol/piko-headers.ts'
-import { TunnelSignal } from '../../protocol/tunnel-signal.ts'
-import type { Session } from '../../yamux/session.ts'
-import { MuxConnection } from '../../mux/mux-connection.ts'
-import { describeError } from '../../std/errors.ts'
-import { RepeatFilter } from '../../std/repeat-filter.ts'
-import type { YamuxError } from '../../yamux/errors.ts'
-import type { WebSocketTransport } from '../../websocket/transport.ts'
+} from '#core/protocol/piko-headers.ts'
+import { TunnelSignal } from '#core/protocol/tunnel-signal.ts'
+import type { Session } from '#core/yamux/session.ts'
+import { MuxConnection } from '#io/mux/mux-connection.ts'
+import { describeError } from '#std/errors.ts'
+import { RepeatFilter } from '#std/repeat-filter.ts'
+import type { YamuxError } from '#core/yamux/errors.ts'
+import type { WebSocketTransport } from '#io/websocket/transport.ts'
 import { isEnrollment } from '../connect/authorization-headers.ts'
 import { connect, type ConnectTarget } from '../connect/connect.ts'
 import { toConnectError, hasServerCode } from '../connect/connect-error.ts'
@@ -37,8 +37,8 @@ import type { ListenerTunnelOptions, ListenerTunnelHandler } from './listener-tu
 import { TunnelRotation, type DialFailure } from './tunnel-rotation.ts'
 import { UpdateStatusSender } from './update-status-sender.ts'
 import { UpstreamCountQuery } from './upstream-count-query.ts'
-import { isSlowKeepAlive } from '../../protocol/idle-keep-alive.ts'
-import { createBalancingDialer } from '../../net/socket/socket-dialer.ts'
+import { isSlowKeepAlive } from '#core/protocol/idle-keep-alive.ts'
+import { createBalancingDialer } from '#io/net/socket/socket-dialer.ts'
 
 /**
  * The states of a tunnel:

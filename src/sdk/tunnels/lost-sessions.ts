@@ -1,13 +1,13 @@
 import { isIP } from 'node:net'
-import type { MuxConnection } from '../../mux/mux-connection.ts'
+import type { MuxConnection } from '#io/mux/mux-connection.ts'
 import {
   LOST_TUNNELS_MAX,
   serializeLostTunnels,
   type LostTunnel,
-} from '../../protocol/lost-tunnels.ts'
-import { LOST_TUNNELS_HEADER } from '../../protocol/piko-headers.ts'
-import { YamuxError } from '../../yamux/errors.ts'
-import { GoAwayCode } from '../../yamux/frame.ts'
+} from '#core/protocol/lost-tunnels.ts'
+import { LOST_TUNNELS_HEADER } from '#core/protocol/piko-headers.ts'
+import { YamuxError } from '#core/yamux/errors.ts'
+import { GoAwayCode } from '#core/yamux/frame.ts'
 import type { HandshakeInfo } from './handshake-info.ts'
 
 /** A snapshot of the unreported sessions, for one handshake. */

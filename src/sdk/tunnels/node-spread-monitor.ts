@@ -1,4 +1,4 @@
-import { formatDuration } from '../../std/duration.ts'
+import { formatDuration } from '#std/duration.ts'
 import type { ClientLogger } from '../connect/connect-options.ts'
 
 /** How long all tunnels must be on one node before a warning is logged. */

@@ -1,4 +1,4 @@
-import type { Random } from '../../std/prng.ts'
+import type { Random } from '#std/prng.ts'
 import { NodeSearch } from './node-search.ts'
 
 /** A tunnel that is waiting to dial again. */

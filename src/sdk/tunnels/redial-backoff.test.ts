@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import { seededRandom } from '../../std/prng.ts'
+import { seededRandom } from '#std/prng.ts'
 import { RedialBackoff } from './redial-backoff.ts'
 
 function total(delayMs: () => number, count: number): number {

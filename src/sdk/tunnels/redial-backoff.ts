@@ -1,7 +1,7 @@
-import { Backoff, exponentialDelayMs, RECONNECT_BACKOFF } from '../../std/backoff.ts'
-import type { BackoffOptions } from '../../std/backoff.ts'
-import type { Random } from '../../std/prng.ts'
-import { KEEP_ALIVE_MS } from '../../protocol/idle-keep-alive.ts'
+import { Backoff, exponentialDelayMs, RECONNECT_BACKOFF } from '#std/backoff.ts'
+import type { BackoffOptions } from '#std/backoff.ts'
+import type { Random } from '#std/prng.ts'
+import { KEEP_ALIVE_MS } from '#core/protocol/idle-keep-alive.ts'
 
 /**
  * Backoff for finding a node that the listener is not yet connected to. Reaching an already

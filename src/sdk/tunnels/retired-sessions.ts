@@ -1,6 +1,6 @@
-import type { MuxConnection } from '../../mux/mux-connection.ts'
-import { YamuxError } from '../../yamux/errors.ts'
-import { GoAwayCode } from '../../yamux/frame.ts'
+import type { MuxConnection } from '#io/mux/mux-connection.ts'
+import { YamuxError } from '#core/yamux/errors.ts'
+import { GoAwayCode } from '#core/yamux/frame.ts'
 
 /** How long to wait for the server to close an idle session after the listener's GoAway. */
 const SERVER_CLOSE_WAIT_MS = 500

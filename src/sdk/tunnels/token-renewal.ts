@@ -4,11 +4,11 @@ import {
   RENEWAL_BYTES_MAX,
   RENEWAL_INTERVAL_MIN_MS,
   ENROLL_PREFIX,
-} from '../../protocol/token-renewal.ts'
-import type { MuxConnection } from '../../mux/mux-connection.ts'
-import { ShortMessageReader } from '../../mux/short-message.ts'
-import { describeError } from '../../std/errors.ts'
-import { isObject, tryParseJson } from '../../std/shape.ts'
+} from '#core/protocol/token-renewal.ts'
+import type { MuxConnection } from '#io/mux/mux-connection.ts'
+import { ShortMessageReader } from '#io/mux/short-message.ts'
+import { describeError } from '#std/errors.ts'
+import { isObject, tryParseJson } from '#std/shape.ts'
 import { buildAuthorizationHeaders, isEnrollment } from '../connect/authorization-headers.ts'
 import type { ListenerTunnelOptions } from './listener-tunnel-options.ts'
 
@@ -39,7 +39,7 @@ export type TokenRenewalOptions = Pick<
 
 /**
  * Sends the listener's current token whenever the node asks for it, so that the session and its
- * streams outlive the token used in the handshake (protocol/token-renewal.ts).
+ * streams outlive the token used in the handshake (core/protocol/token-renewal.ts).
  */
 export class TokenRenewal {
   /** Why the token could not be renewed, or undefined if renewal is working. */

@@ -5,9 +5,9 @@ import { NodeWaitList } from './node-wait.ts'
 import type { PikoError } from '../connect/piko-error.ts'
 import { ListenerTunnel } from './listener-tunnel.ts'
 import type { ListenerTunnelOptions, ListenerTunnelHandler } from './listener-tunnel-options.ts'
-import type { Session } from '../../yamux/session.ts'
-import { isSlowKeepAlive } from '../../protocol/idle-keep-alive.ts'
-import { formatDuration } from '../../std/duration.ts'
+import type { Session } from '#core/yamux/session.ts'
+import { isSlowKeepAlive } from '#core/protocol/idle-keep-alive.ts'
+import { formatDuration } from '#std/duration.ts'
 
 /** Default number of tunnels per listener. */
 export const DEFAULT_TUNNELS = 2

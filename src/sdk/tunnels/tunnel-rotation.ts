@@ -1,5 +1,5 @@
-import { formatDuration } from '../../std/duration.ts'
-import type { Random } from '../../std/prng.ts'
+import { formatDuration } from '#std/duration.ts'
+import type { Random } from '#std/prng.ts'
 import type { PikoError } from '../connect/piko-error.ts'
 import type { DialQueue, QueuedDial } from './dial-queue.ts'
 import type { DialResult } from './handshake-info.ts'

@@ -1,6 +1,6 @@
-import type { MuxConnection } from '../../mux/mux-connection.ts'
-import { ShortMessageReader } from '../../mux/short-message.ts'
-import { STATUS_INTERVAL_MIN_MS, STATUS_PREFIX } from '../../protocol/update-status.ts'
+import type { MuxConnection } from '#io/mux/mux-connection.ts'
+import { ShortMessageReader } from '#io/mux/short-message.ts'
+import { STATUS_INTERVAL_MIN_MS, STATUS_PREFIX } from '#core/protocol/update-status.ts'
 
 /** Retry delay when either end has no room for another stream. */
 const RETRY_MS = 2_000
@@ -14,7 +14,7 @@ export interface UpdateStatusSource {
   subscribe(onChange: () => void): () => void
 }
 
-/** Sends changes of the update status on one session (protocol/update-status.ts). */
+/** Sends changes of the update status on one session (core/protocol/update-status.ts). */
 export class UpdateStatusSender {
   /** Call when the session has closed. */
   readonly stop: () => void

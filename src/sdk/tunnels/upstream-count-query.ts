@@ -1,5 +1,5 @@
-import { TunnelSignal } from '../../protocol/tunnel-signal.ts'
-import type { Session } from '../../yamux/session.ts'
+import { TunnelSignal } from '#core/protocol/tunnel-signal.ts'
+import type { Session } from '#core/yamux/session.ts'
 
 const RESPONSE_TIMEOUT_MS = 2_000
 

@@ -1,7 +1,7 @@
-import type { AdminScope } from '../../auth/grant.ts'
-import type { Identity } from '../../auth/port-gate.ts'
-import type { LocalRequest } from '../../net/edge/local-request.ts'
-import type { LocalReply } from '../../net/http/local-reply.ts'
+import type { AdminScope } from '#io/auth/grant.ts'
+import type { Identity } from '#io/auth/port-gate.ts'
+import type { LocalRequest } from '#io/net/edge/local-request.ts'
+import type { LocalReply } from '#io/net/http/local-reply.ts'
 import type { ApiError } from './api/api-error.ts'
 
 /** Path of the document that tells the dashboard how to sign in. Requires no token. */

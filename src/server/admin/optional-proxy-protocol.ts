@@ -1,9 +1,9 @@
-import type { ClientResolver } from '../../net/limits/connection-limits.ts'
-import { expandTrustedProxies } from '../../net/limits/ambiguous-ranges.ts'
-import { CidrSet } from '../../net/limits/cidr-set.ts'
-import { peerAddress, setPeer } from '../../net/socket/peer-address.ts'
-import { readProxiedClient } from '../../net/socket/proxied-client.ts'
-import { isLoopback } from '../../std/host-port.ts'
+import type { ClientResolver } from '#io/net/limits/connection-limits.ts'
+import { expandTrustedProxies } from '#io/net/limits/ambiguous-ranges.ts'
+import { CidrSet } from '#io/net/limits/cidr-set.ts'
+import { peerAddress, setPeer } from '#io/net/socket/peer-address.ts'
+import { readProxiedClient } from '#io/net/socket/proxied-client.ts'
+import { isLoopback } from '#std/host-port.ts'
 
 /** The proxy port's load balancer settings. */
 export interface LoadBalancerSettings {

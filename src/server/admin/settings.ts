@@ -1,11 +1,11 @@
-import { duration, flag } from '../../config/schema/number-fields.ts'
-import { section } from '../../config/schema/section.ts'
-import { address } from '../../config/schema/text-fields.ts'
-import { connectionLimitFields } from '../../net/limits/settings.ts'
-import { clientTlsSection, serverTlsSection } from '../../net/tls/settings.ts'
-import { hostNames } from '../../net/http/web-page-settings.ts'
-import { authSection } from '../../auth/settings.ts'
-import { adminLoginSection } from '../access/login-settings.ts'
+import { duration, flag } from '#io/config/schema/number-fields.ts'
+import { section } from '#io/config/schema/section.ts'
+import { address } from '#io/config/schema/text-fields.ts'
+import { connectionLimitFields } from '#io/net/limits/settings.ts'
+import { clientTlsSection, serverTlsSection } from '#io/net/tls/settings.ts'
+import { hostNames } from '#io/net/http/web-page-settings.ts'
+import { authSection } from '#io/auth/settings.ts'
+import { adminLoginSection } from '../ingress/access/login-settings.ts'
 
 export const adminSection = section(
   {

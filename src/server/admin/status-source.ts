@@ -1,4 +1,4 @@
-import type { ProblemReport } from '../problems/problem-list.ts'
+import type { ProblemReport } from '../base/problems/problem-list.ts'
 
 /** Provides the JSON-serializable data for the admin port's status pages. */
 export interface StatusSource {

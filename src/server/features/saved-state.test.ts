@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { LogWatch } from '../../../test/support/piko/log-watch.ts'
+import { LogWatch } from '#test/support/piko/log-watch.ts'
 import { SavedState } from './saved-state.ts'
 
 test('SavedState: logs failures and retries a failed save', async () => {

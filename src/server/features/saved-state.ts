@@ -1,8 +1,8 @@
 import { join } from 'node:path'
-import type { Logger } from '../../log/logger.ts'
-import { describeError, errorCode } from '../../std/errors.ts'
-import { SYSTEM_TIMERS, type Timers } from '../../net/loop/timers.ts'
-import { StateFile } from '../records/disk/state-file.ts'
+import type { Logger } from '#io/log/logger.ts'
+import { describeError, errorCode } from '#std/errors.ts'
+import { SYSTEM_TIMERS, type Timers } from '#io/net/loop/timers.ts'
+import { StateFile } from '../state/records/disk/state-file.ts'
 
 /** How often changes are saved to disk. A crash loses at most the changes of the last interval. */
 const SAVE_INTERVAL_MS = 1_000

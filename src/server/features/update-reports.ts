@@ -1,5 +1,5 @@
-import type { UpdateFailure } from '../../protocol/updates.ts'
-import type { MissingNode } from '../rpc/gather.ts'
+import type { UpdateFailure } from '#core/protocol/updates.ts'
+import type { MissingNode } from '../cluster/rpc/gather.ts'
 
 /** Devices choose their own groups, versions and keys, so the summary limits the combinations. */
 export const COHORTS_MAX = 1_000

@@ -1,4 +1,4 @@
-import { shellQuote } from '../../std/shell-quote.ts'
+import { shellQuote } from '#std/shell-quote.ts'
 import type { NodeIdentity, SummarySettings } from './node-summary.ts'
 import { listPortAuthSettings } from './port-exposure.ts'
 

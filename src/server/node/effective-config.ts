@@ -1,10 +1,10 @@
-import { getEffectiveSettings } from '../../config/reload/changed-settings.ts'
+import { getEffectiveSettings } from '#io/config/reload/changed-settings.ts'
 import {
   settingRows,
   type SourcedConfig,
   type SettingRow,
-} from '../../config/describe/setting-rows.ts'
-import type { ValueSources } from '../../config/schema/setting-values.ts'
+} from '#io/config/describe/setting-rows.ts'
+import type { ValueSources } from '#io/config/schema/setting-values.ts'
 import { serverConfig, type ServerConfig } from '../settings.ts'
 
 /** Tracks a node's effective configuration across reloads. */

@@ -1,9 +1,9 @@
-import type { Logger } from '../../log/logger.ts'
-import { oncePerMicrotask } from '../../net/loop/once-per-microtask.ts'
-import type { AccessRules } from '../access/rules/access-rules.ts'
-import type { GossipPort } from '../membership/gossip-port.ts'
+import type { Logger } from '#io/log/logger.ts'
+import { oncePerMicrotask } from '#io/net/loop/once-per-microtask.ts'
+import type { AccessRules } from '../ingress/access/rules/access-rules.ts'
+import type { GossipPort } from '../cluster/membership/gossip-port.ts'
 import type { ServerConfig } from '../settings.ts'
-import type { TenantDirectory } from '../tenants/tenant-directory.ts'
+import type { TenantDirectory } from '../base/tenants/tenant-directory.ts'
 import {
   gossipBypassesAuth,
   exposureWarnings,

@@ -2,11 +2,11 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { loadConfig } from '../../config/read/load-config.ts'
-import { RecordingLogger } from '../../../test/support/piko/recording-logger.ts'
-import { Metrics } from '../../metrics/metrics.ts'
+import { loadConfig } from '#io/config/read/load-config.ts'
+import { RecordingLogger } from '#test/support/piko/recording-logger.ts'
+import { Metrics } from '#io/metrics/metrics.ts'
 import { serverConfig } from '../settings.ts'
-import { Authentication } from '../../auth/authentication.ts'
+import { Authentication } from '#io/auth/authentication.ts'
 
 /** HMAC keys that are too short. */
 

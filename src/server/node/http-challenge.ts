@@ -1,6 +1,6 @@
-import type { LocalReply } from '../../net/http/local-reply.ts'
-import { normalizeHost } from '../../std/host-name.ts'
-import type { AcmeChallenges } from '../certificates/port-tls.ts'
+import type { LocalReply } from '#io/net/http/local-reply.ts'
+import { normalizeHost } from '#std/host-name.ts'
+import type { AcmeChallenges } from '../ingress/certificates/port-tls.ts'
 
 const CHALLENGE_PATH = '/.well-known/acme-challenge/'
 

@@ -1,17 +1,20 @@
-import type { ClusterNode } from '../../cluster/node.ts'
-import { VERSION } from '../../std/version.ts'
+import type { ClusterNode } from '#core/routing-table/node.ts'
+import { VERSION } from '#std/version.ts'
 import type { NodeReport, NodeView, UpstreamDetail } from '../admin/status-source.ts'
-import { type UpstreamSharesOptions, computeUpstreamShares } from '../balancing/upstream-shares.ts'
+import {
+  type UpstreamSharesOptions,
+  computeUpstreamShares,
+} from '../ingress/balancing/upstream-shares.ts'
 import {
   defineCall,
   parseNoBody,
   type CallHandler,
   createCallHandler,
   type Calls,
-} from '../rpc/call.ts'
+} from '../cluster/rpc/call.ts'
 import type { ServerConfig } from '../settings.ts'
-import { displayName } from '../tenants/route-key.ts'
-import type { EndpointRegistry } from '../upstreams/registry.ts'
+import { displayName } from '../base/tenants/route-key.ts'
+import type { EndpointRegistry } from '../base/upstreams/registry.ts'
 import type { RoutingServices } from './routing.ts'
 import {
   type PortSettings,
@@ -21,9 +24,9 @@ import {
   ruleWarnings,
   sharingWarnings,
 } from './port-exposure.ts'
-import { findHttpOnlyOverrides } from '../access/rules/rule-warnings.ts'
-import { getSameSiteWarning } from '../hosts/share-domain-checks.ts'
-import { isShare } from '../hosts/share-domain.ts'
+import { findHttpOnlyOverrides } from '../ingress/access/rules/rule-warnings.ts'
+import { getSameSiteWarning } from '../ingress/hosts/share-domain-checks.ts'
+import { isShare } from '../ingress/hosts/share-domain.ts'
 
 /** Returns this node's version, clock and security settings. */
 export function buildNodeReport(

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { loadConfig } from '../../config/read/load-config.ts'
+import { loadConfig } from '#io/config/read/load-config.ts'
 import { formatNodeSummary } from './node-summary.ts'
 import { serverConfig } from '../settings.ts'
 

@@ -1,9 +1,4 @@
-import {
-  formatHostPort,
-  type HostPort,
-  isLoopback,
-  isWildcardAddress,
-} from '../../std/host-port.ts'
+import { formatHostPort, type HostPort, isLoopback, isWildcardAddress } from '#std/host-port.ts'
 import type { PortAccess } from '../features/feature.ts'
 import {
   gossipBypassesAuth,

@@ -2,11 +2,11 @@ import {
   type InFlightWork,
   ServingDrain,
   type ServingDrainLimits,
-} from '../../net/loop/serving-drain.ts'
+} from '#io/net/loop/serving-drain.ts'
 import type { ServerConfig } from '../settings.ts'
 import { getAgentHosts } from '../tunnels/agent-host.ts'
 import type { DrainOptions } from '../tunnels/tunnel-set.ts'
-import type { DrainSteps, ShutdownOptions } from '../workers/drain-steps.ts'
+import type { DrainSteps, ShutdownOptions } from './workers/drain-steps.ts'
 import type { ProcessComponents } from './process-components.ts'
 import type { EndpointRoute } from '../tunnels/restart-holds.ts'
 

@@ -1,14 +1,14 @@
-import type { RouteKey } from '../../cluster/route-key.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
 import {
   type Calls,
   type CallHandler,
   defineCall,
   createCallHandler,
   parseNoBody,
-} from '../rpc/call.ts'
-import { type ExposureState, NodeExposure } from '../access/node-exposure.ts'
-import { displayName } from '../tenants/route-key.ts'
-import type { EndpointRegistry } from '../upstreams/registry.ts'
+} from '../cluster/rpc/call.ts'
+import { type ExposureState, NodeExposure } from '../ingress/access/node-exposure.ts'
+import { displayName } from '../base/tenants/route-key.ts'
+import type { EndpointRegistry } from '../base/upstreams/registry.ts'
 
 /** RPC that lists which of a node's endpoints are agent networks. */
 const NETWORKS_CALL = defineCall<null, readonly RouteKey[]>({

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { deserialize, serialize } from 'node:v8'
-import { loadConfig } from '../../config/read/load-config.ts'
+import { loadConfig } from '#io/config/read/load-config.ts'
 import { serverConfig } from '../settings.ts'
-import { deserializeSettings, serializeSettings } from '../../workers/serialize-settings.ts'
+import { deserializeSettings, serializeSettings } from '#io/workers/serialize-settings.ts'
 import { deriveWorkerSettings } from './pool-traffic.ts'
 
 const ARGV = [

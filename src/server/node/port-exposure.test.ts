@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { loadConfig } from '../../config/read/load-config.ts'
+import { loadConfig } from '#io/config/read/load-config.ts'
 import { serverConfig } from '../settings.ts'
 import { exposureWarnings } from './port-exposure.ts'
 

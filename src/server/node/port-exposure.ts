@@ -1,12 +1,15 @@
-import { type AuthConfig, isAuthEnabled } from '../../auth/settings.ts'
-import { hostsOverlap } from '../../net/socket/hosts-overlap.ts'
-import { hasTls } from '../../net/tls/settings.ts'
-import { formatHostPort, type HostPort, isLoopback } from '../../std/host-port.ts'
-import { findExposure } from '../access/exposure.ts'
-import { buildFallbackRule } from '../access/rules/rule-strictness.ts'
-import { findAmbiguousNetworks, findPermissiveRules } from '../access/rules/rule-warnings.ts'
-import type { AccessRule } from '../access/rules/settings.ts'
-import { hasPath } from '../access/rules/rule-selection.ts'
+import { type AuthConfig, isAuthEnabled } from '#io/auth/settings.ts'
+import { hostsOverlap } from '#io/net/socket/hosts-overlap.ts'
+import { hasTls } from '#io/net/tls/settings.ts'
+import { formatHostPort, type HostPort, isLoopback } from '#std/host-port.ts'
+import { findExposure } from '../ingress/access/exposure.ts'
+import { buildFallbackRule } from '../ingress/access/rules/rule-strictness.ts'
+import {
+  findAmbiguousNetworks,
+  findPermissiveRules,
+} from '../ingress/access/rules/rule-warnings.ts'
+import type { AccessRule } from '../ingress/access/rules/settings.ts'
+import { hasPath } from '../ingress/access/rules/rule-selection.ts'
 import type { ProxyConfig } from '../proxy/settings.ts'
 import { isInRange, type TcpPortSettings } from '../proxy/tcp-port-settings.ts'
 

@@ -5,7 +5,7 @@ import {
   isReachableAtLocalhost,
   isWildcardAddress,
   toDialAddress,
-} from '../../std/host-port.ts'
+} from '#std/host-port.ts'
 
 /**
  * Returns the URL at which this machine reaches a port. `certifiedHosts` lists the hosts in the

@@ -1,14 +1,14 @@
-import type { LocalRequest } from '../../net/edge/local-request.ts'
-import { LocalServer } from '../../net/edge/local-server.ts'
-import { badRequest, type LocalReply } from '../../net/http/local-reply.ts'
-import { peerAddress } from '../../net/socket/peer-address.ts'
-import { normalizeHost, isHostOrWildcard } from '../../std/host-name.ts'
-import { isIpAddress } from '../../std/host-port.ts'
+import type { LocalRequest } from '#io/net/edge/local-request.ts'
+import { LocalServer } from '#io/net/edge/local-server.ts'
+import { badRequest, type LocalReply } from '#io/net/http/local-reply.ts'
+import { peerAddress } from '#io/net/socket/peer-address.ts'
+import { normalizeHost, isHostOrWildcard } from '#std/host-name.ts'
+import { isIpAddress } from '#std/host-port.ts'
 import {
   type LoadBalancerSettings,
   optionalProxyProtocol,
 } from '../admin/optional-proxy-protocol.ts'
-import type { PortLimiters } from '../limits/node-limits.ts'
+import type { PortLimiters } from '../ingress/limits/node-limits.ts'
 import { httpChallengeReply } from './http-challenge.ts'
 
 const HEAD_TIMEOUT_MS = 10_000

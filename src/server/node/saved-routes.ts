@@ -1,6 +1,6 @@
-import { type ClusterTable, RESTART_HOLD } from '../../cluster/cluster-table.ts'
-import type { RouteKey } from '../../cluster/route-key.ts'
-import type { Logger } from '../../log/logger.ts'
+import { type ClusterTable, RESTART_HOLD } from '#core/routing-table/cluster-table.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import type { Logger } from '#io/log/logger.ts'
 import { SavedState } from '../features/saved-state.ts'
 import type { EndpointRoute } from '../tunnels/restart-holds.ts'
 

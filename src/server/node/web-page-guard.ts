@@ -1,6 +1,6 @@
-import type { RefusalCounts } from '../../auth/port-gate.ts'
-import { HostAllowList } from '../../net/http/host-allow-list.ts'
-import { OriginCheck } from '../../net/http/origin-check.ts'
+import type { RefusalCounts } from '#io/auth/port-gate.ts'
+import { HostAllowList } from '#io/net/http/host-allow-list.ts'
+import { OriginCheck } from '#io/net/http/origin-check.ts'
 import type { ServerConfig } from '../settings.ts'
 
 /**

@@ -1,11 +1,11 @@
-import { requestHeadBytes } from '../../http/headers.ts'
-import { type LocalReply, requestError } from '../../net/http/local-reply.ts'
-import { SYSTEM_TIMERS } from '../../net/loop/timers.ts'
-import { clientNetwork } from '../../std/client-network.ts'
-import { bucketDebtMs, chargeBucket } from '../../std/token-bucket.ts'
-import type { EdgeRequest } from '../edge/edge-request.ts'
-import type { ExceededLimits } from '../limits/exceeded-limits.ts'
-import type { AccessDecision } from '../access/access-control.ts'
+import { requestHeadBytes } from '#core/http/headers.ts'
+import { type LocalReply, requestError } from '#io/net/http/local-reply.ts'
+import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
+import { clientNetwork } from '#std/client-network.ts'
+import { bucketDebtMs, chargeBucket } from '#std/token-bucket.ts'
+import type { EdgeRequest } from '../ingress/edge/edge-request.ts'
+import type { ExceededLimits } from '../ingress/limits/exceeded-limits.ts'
+import type { AccessDecision } from '../ingress/access/access-control.ts'
 
 /**
  * The minimum for the per-client limit on concurrent requests. It equals the default

@@ -1,26 +1,26 @@
 import type { Socket } from 'node:net'
-import { HALF_CLOSE_HEADER, TARGET_HEADER } from '../../protocol/piko-headers.ts'
-import { encodeTargetHeader, type TargetHeader } from '../../protocol/target-header.ts'
-import { parseTarget, TARGET_FORMAT_HINT } from '../../protocol/target.ts'
-import { headerValue } from '../../http/headers.ts'
-import { getUpgradeProtocols } from '../../http/hop-by-hop.ts'
-import { nodeTimeoutMs } from '../../http1/response-timeout.ts'
-import type { ConnectionCounters } from '../../metrics/connection-metrics.ts'
-import type { ClientRequest } from '../../net/edge/client-request.ts'
-import { Http1Request } from '../../net/edge/http1-request.ts'
-import { toNodeJsRequestHead } from '../../net/edge/local-request.ts'
-import { type LocalReply, badRequest, requestError } from '../../net/http/local-reply.ts'
-import { isEnrollmentPath } from '../../net/http/port-routes.ts'
-import type { OriginCheck } from '../../net/http/origin-check.ts'
-import type { CoarseTimer } from '../../net/loop/coarse-timer.ts'
-import { AllowList } from '../../net/limits/allow-list.ts'
+import { HALF_CLOSE_HEADER, TARGET_HEADER } from '#core/protocol/piko-headers.ts'
+import { encodeTargetHeader, type TargetHeader } from '#core/protocol/target-header.ts'
+import { parseTarget, TARGET_FORMAT_HINT } from '#core/protocol/target.ts'
+import { headerValue } from '#core/http/headers.ts'
+import { getUpgradeProtocols } from '#core/http/hop-by-hop.ts'
+import { nodeTimeoutMs } from '#core/http1/response-timeout.ts'
+import type { ConnectionCounters } from '#io/metrics/connection-metrics.ts'
+import type { ClientRequest } from '#io/net/edge/client-request.ts'
+import { Http1Request } from '#io/net/edge/http1-request.ts'
+import { toNodeJsRequestHead } from '#io/net/edge/local-request.ts'
+import { type LocalReply, badRequest, requestError } from '#io/net/http/local-reply.ts'
+import { isEnrollmentPath } from '#io/net/http/port-routes.ts'
+import type { OriginCheck } from '#io/net/http/origin-check.ts'
+import type { CoarseTimer } from '#io/net/loop/coarse-timer.ts'
+import { AllowList } from '#io/net/limits/allow-list.ts'
 import type {
   TrackedConnection,
   AbandonedConnectionReaper,
-} from '../../net/socket/abandoned-connections.ts'
-import { hasProxiedPeer } from '../../net/socket/peer-address.ts'
-import { formatHostPort } from '../../std/host-port.ts'
-import { acceptWebSocket, validateHandshake } from '../../websocket/accept.ts'
+} from '#io/net/socket/abandoned-connections.ts'
+import { hasProxiedPeer } from '#io/net/socket/peer-address.ts'
+import { formatHostPort } from '#std/host-port.ts'
+import { acceptWebSocket, validateHandshake } from '#io/websocket/accept.ts'
 import {
   callerName,
   describeRawConnection,
@@ -33,27 +33,27 @@ import {
   type EdgeSettings,
   supportsResume,
   withResumeAttempt,
-} from '../edge/edge-request.ts'
-import type { SlowBodyMonitor } from '../edge/slow-body-monitor.ts'
-import { bodyPreventsUpgrade, UpgradeBody } from '../exchange/upgrade-body.ts'
+} from '../ingress/edge/edge-request.ts'
+import type { SlowBodyMonitor } from '../ingress/edge/slow-body-monitor.ts'
+import { bodyPreventsUpgrade, UpgradeBody } from './exchange/upgrade-body.ts'
 import {
   type ClientPathOptions,
   ConnectionExchange,
   isDenial,
-} from '../exchange/connection-exchange.ts'
-import { HttpExchange, type HttpExchangeOptions } from '../exchange/http-exchange.ts'
-import { UpgradeExchange } from '../exchange/upgrade-exchange.ts'
-import type { PortGuard } from '../limits/port-guard.ts'
-import type { AttemptsOptions, AttemptsDeps, Route } from '../routing/attempts.ts'
-import type { ClientResumes } from '../routing/client-resumes.ts'
-import type { AccessControl, AccessDecision } from '../access/access-control.ts'
-import type { Client } from '../access/client-address.ts'
+} from './exchange/connection-exchange.ts'
+import { HttpExchange, type HttpExchangeOptions } from './exchange/http-exchange.ts'
+import { UpgradeExchange } from './exchange/upgrade-exchange.ts'
+import type { PortGuard } from '../ingress/limits/port-guard.ts'
+import type { AttemptsOptions, AttemptsDeps, Route } from './routing/attempts.ts'
+import type { ClientResumes } from './routing/client-resumes.ts'
+import type { AccessControl, AccessDecision } from '../ingress/access/access-control.ts'
+import type { Client } from '../ingress/access/client-address.ts'
 import type {
   OpenConnectionKind,
   AbortableExchange,
   OpenConnections,
-} from '../access/open-connections.ts'
-import type { PortLookup, TcpPort } from '../access/tcp-port.ts'
+} from '../ingress/access/open-connections.ts'
+import type { PortLookup, TcpPort } from '../ingress/access/tcp-port.ts'
 import { type ClientLimits, isClientLimitReply } from './client-limits.ts'
 import type { RefusedRequests } from './refused-requests.ts'
 import type { RequestRoutes } from './request-routes.ts'

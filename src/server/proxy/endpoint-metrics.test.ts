@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { asRouteKey } from '../../cluster/route-key.ts'
-import { Metrics } from '../../metrics/metrics.ts'
+import { asRouteKey } from '#core/routing-table/route-key.ts'
+import { Metrics } from '#io/metrics/metrics.ts'
 import { EndpointMetrics } from './endpoint-metrics.ts'
 
 const MINUTE_MS = 60_000

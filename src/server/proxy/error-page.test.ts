@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { browserPage } from '../../net/http/browser-page.ts'
-import { ERROR_REPLIES, localReply, requestError } from '../../net/http/local-reply.ts'
+import { browserPage } from '#io/net/http/browser-page.ts'
+import { ERROR_REPLIES, localReply, requestError } from '#io/net/http/local-reply.ts'
 import { negotiateErrorPage } from './error-page.ts'
 import { checkErrorTemplate } from './error-template.ts'
 

@@ -1,18 +1,18 @@
 import { STATUS_CODES } from 'node:http'
-import type { RawHeaders } from '../../http/headers.ts'
+import type { RawHeaders } from '#core/http/headers.ts'
 import {
   escapeHtml,
   isNavigation,
   PAGE_HEADERS,
   renderLink,
   renderPage,
-} from '../../net/http/browser-page.ts'
+} from '#io/net/http/browser-page.ts'
 import {
   type ErrorCause,
   type LocalReply,
   type PageContent,
   requiredHeaders,
-} from '../../net/http/local-reply.ts'
+} from '#io/net/http/local-reply.ts'
 import { fillErrorTemplate, listPlaceholders } from './error-template.ts'
 
 const CLIENT_ERROR = { title: 'Invalid request', text: 'The server cannot accept this request.' }

@@ -1,7 +1,7 @@
-import type { ClusterTable } from '../../cluster/cluster-table.ts'
-import type { RouteKey } from '../../cluster/route-key.ts'
-import { BoundedSet } from '../../std/bounded-map.ts'
-import type { Outcome } from '../routing/client-exchange.ts'
+import type { ClusterTable } from '#core/routing-table/cluster-table.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import { BoundedSet } from '#std/bounded-map.ts'
+import type { Outcome } from './routing/client-exchange.ts'
 
 const OFFLINE_ENDPOINTS_MAX = 20_000
 

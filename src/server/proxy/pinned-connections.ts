@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
-import type { RouteKey } from '../../cluster/route-key.ts'
-import { hasConnectionBoundAuth } from '../../http/connection-bound.ts'
-import { isHeader, type RawHeaders } from '../../http/headers.ts'
-import { PinnedConnection, PinnedRequest } from '../upstreams/connection-pin.ts'
-import type { ClientAddress } from '../access/client-address.ts'
-import type { UpstreamSource } from '../routing/attempts.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import { hasConnectionBoundAuth } from '#core/http/connection-bound.ts'
+import { isHeader, type RawHeaders } from '#core/http/headers.ts'
+import { PinnedConnection, PinnedRequest } from '../base/upstreams/connection-pin.ts'
+import type { ClientAddress } from '../ingress/access/client-address.ts'
+import type { UpstreamSource } from './routing/attempts.ts'
 
 /** Which client connections may use connection-based authentication (`proxy.connection_auth`). */
 export type ConnectionAuth = 'direct' | 'always' | 'off'

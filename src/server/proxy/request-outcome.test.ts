@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { ERROR_REPLIES, requestError } from '../../net/http/local-reply.ts'
-import { YamuxError } from '../../yamux/errors.ts'
-import { EVICTED_RESPONSE, lostStreamReply, TRUNCATED_RESPONSE } from '../routing/failure.ts'
+import { ERROR_REPLIES, requestError } from '#io/net/http/local-reply.ts'
+import { YamuxError } from '#core/yamux/errors.ts'
+import { EVICTED_RESPONSE, lostStreamReply, TRUNCATED_RESPONSE } from './routing/failure.ts'
 import { classifyOutcome, formatStatus } from './request-outcome.ts'
 
 test.each([

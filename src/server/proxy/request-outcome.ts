@@ -1,5 +1,5 @@
-import type { ErrorCause, LocalReply } from '../../net/http/local-reply.ts'
-import { identifyError } from '../../protocol/error-strings.ts'
+import type { ErrorCause, LocalReply } from '#io/net/http/local-reply.ts'
+import { identifyError } from '#core/protocol/error-strings.ts'
 
 /**
  * How a request or connection ended. The API, the dashboard, the CLI and the metrics share these

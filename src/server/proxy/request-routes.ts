@@ -1,24 +1,28 @@
 import type { Socket } from 'node:net'
-import { type RawHeaders, headerValues, withoutHeader } from '../../http/headers.ts'
-import { isListing, type PathMapper, withUncompressedListing } from '../../net/http/multi-status.ts'
-import { buildProxyHeader } from '../../net/socket/peer-address.ts'
-import type { ListenerSelector } from '../balancing/listener-selector.ts'
-import type { ListenerSelectors } from '../balancing/listener-selectors.ts'
-import { withoutMcpTag } from '../balancing/session-headers.ts'
-import { callerName, type EdgeRequest, supportsResume } from '../edge/edge-request.ts'
-import { buildForwardedHead, getEffectivePolicy } from '../edge/forwarded-head.ts'
-import { type Mount, toMountedRequest } from '../hosts/host-paths.ts'
+import { type RawHeaders, headerValues, withoutHeader } from '#core/http/headers.ts'
+import { isListing, type PathMapper, withUncompressedListing } from '#io/net/http/multi-status.ts'
+import { buildProxyHeader } from '#io/net/socket/peer-address.ts'
+import type { ListenerSelector } from '../ingress/balancing/listener-selector.ts'
+import type { ListenerSelectors } from '../ingress/balancing/listener-selectors.ts'
+import { withoutMcpTag } from '../ingress/balancing/session-headers.ts'
+import { callerName, type EdgeRequest, supportsResume } from '../ingress/edge/edge-request.ts'
+import { buildForwardedHead, getEffectivePolicy } from '../ingress/edge/forwarded-head.ts'
+import { type Mount, toMountedRequest } from '../ingress/hosts/host-paths.ts'
 import {
   createListingMapper,
   type ForwardedUrl,
   withPrefixedLocation,
-} from '../hosts/prefixed-urls.ts'
-import type { Route } from '../routing/attempts.ts'
-import type { AccessDecision } from '../access/access-control.ts'
-import { type Client, clientUsesTls, type TrustedProxies } from '../access/client-address.ts'
+} from '../ingress/hosts/prefixed-urls.ts'
+import type { Route } from './routing/attempts.ts'
+import type { AccessDecision } from '../ingress/access/access-control.ts'
+import {
+  type Client,
+  clientUsesTls,
+  type TrustedProxies,
+} from '../ingress/access/client-address.ts'
 import type { PinnedConnections } from './pinned-connections.ts'
 import type { ProxyConfig } from './settings.ts'
-import type { Resumption } from '../routing/resumption.ts'
+import type { Resumption } from './routing/resumption.ts'
 
 type AllowedDecision = Extract<AccessDecision, { readonly check: unknown }>
 

@@ -1,32 +1,32 @@
-import { NODE_TIMEOUT_MS } from '../../http1/response-timeout.ts'
-import { withFileVariant } from '../../config/schema/file-fields.ts'
-import { bytes, duration, flag, integer } from '../../config/schema/number-fields.ts'
-import { section, type ConfigOf } from '../../config/schema/section.ts'
-import { address, choice, text, url } from '../../config/schema/text-fields.ts'
-import { FIELDS_MAX } from '../../http1/head/field-lines.ts'
-import { accessLogSection } from '../../log/access-log-settings.ts'
-import { connectionLimitFields, cidrList, trustedHopsField } from '../../net/limits/settings.ts'
+import { NODE_TIMEOUT_MS } from '#core/http1/response-timeout.ts'
+import { withFileVariant } from '#io/config/schema/file-fields.ts'
+import { bytes, duration, flag, integer } from '#io/config/schema/number-fields.ts'
+import { section, type ConfigOf } from '#io/config/schema/section.ts'
+import { address, choice, text, url } from '#io/config/schema/text-fields.ts'
+import { FIELDS_MAX } from '#core/http1/head/field-lines.ts'
+import { accessLogSection } from '#io/log/access-log-settings.ts'
+import { connectionLimitFields, cidrList, trustedHopsField } from '#io/net/limits/settings.ts'
 import {
   clientTlsSection,
   proxyTlsSection,
   passthroughAuthError,
   unusedClientTlsSection,
-} from '../../net/tls/settings.ts'
-import { allowedOrigins, frameAncestors } from '../../net/http/web-page-settings.ts'
-import { authSection, isAuthEnabled } from '../../auth/settings.ts'
-import { affinitySetting, routesSetting, findShadowedRules } from '../balancing/settings.ts'
-import { accessSetting } from '../access/rules/settings.ts'
+} from '#io/net/tls/settings.ts'
+import { allowedOrigins, frameAncestors } from '#io/net/http/web-page-settings.ts'
+import { authSection, isAuthEnabled } from '#io/auth/settings.ts'
+import { affinitySetting, routesSetting, findShadowedRules } from '../ingress/balancing/settings.ts'
+import { accessSetting } from '../ingress/access/rules/settings.ts'
 import {
   findConflictingHostRules,
   hostRules,
   findDuplicateHostRules,
-} from '../hosts/host-settings.ts'
+} from '../ingress/hosts/host-settings.ts'
 import { checkErrorTemplate, PLACEHOLDER_LIST } from './error-template.ts'
 import {
   findTokenRulesWithoutKeys,
   findShadowedAccessRules,
-} from '../access/rules/rule-warnings.ts'
-import { proxyLoginSection } from '../access/login-settings.ts'
+} from '../ingress/access/rules/rule-warnings.ts'
+import { proxyLoginSection } from '../ingress/access/login-settings.ts'
 import { tcpPortRangeSetting, tcpPortsSetting } from './tcp-port-settings.ts'
 
 /**

@@ -1,8 +1,8 @@
-import { flag } from '../../config/schema/number-fields.ts'
-import { type ConfigOf, type Diagnostic, items, section } from '../../config/schema/section.ts'
-import { address, text } from '../../config/schema/text-fields.ts'
-import { validateEndpointId } from '../../net/endpoint-id.ts'
-import { cidrList } from '../../net/limits/settings.ts'
+import { flag } from '#io/config/schema/number-fields.ts'
+import { type ConfigOf, type Diagnostic, items, section } from '#io/config/schema/section.ts'
+import { address, text } from '#io/config/schema/text-fields.ts'
+import { validateEndpointId } from '#io/net/endpoint-id.ts'
+import { cidrList } from '#io/net/limits/settings.ts'
 
 /** The maximum number of ports in `proxy.tcp_port_range`. */
 export const RANGE_SIZE_MAX = 10_000

@@ -1,10 +1,10 @@
 import { createServer, type Server, type Socket } from 'node:net'
-import { oncePerMicrotask } from '../../net/loop/once-per-microtask.ts'
-import { abortSocket } from '../../net/socket/abort-socket.ts'
-import { boundPort, listen } from '../../net/socket/listen.ts'
-import { errorCode, toError } from '../../std/errors.ts'
-import { formatHostPort, type HostPort } from '../../std/host-port.ts'
-import { authorizesClients, type PortLookup, type TcpPort } from '../access/tcp-port.ts'
+import { oncePerMicrotask } from '#io/net/loop/once-per-microtask.ts'
+import { abortSocket } from '#io/net/socket/abort-socket.ts'
+import { boundPort, listen } from '#io/net/socket/listen.ts'
+import { errorCode, toError } from '#std/errors.ts'
+import { formatHostPort, type HostPort } from '#std/host-port.ts'
+import { authorizesClients, type PortLookup, type TcpPort } from '../ingress/access/tcp-port.ts'
 import { isInRange, type TcpPortSettings } from './tcp-port-settings.ts'
 
 /** How often to retry ports that failed to bind, and to close expired ones. */

@@ -1,14 +1,14 @@
 import type { Server, Socket } from 'node:net'
-import { type ClientHello, ClientHelloReader } from '../../first-bytes/client-hello.ts'
-import type { LocalReply } from '../../net/http/local-reply.ts'
-import { prependConnectionStep, readFirstBytes } from '../../net/socket/first-bytes.ts'
+import { type ClientHello, ClientHelloReader } from '#core/first-bytes/client-hello.ts'
+import type { LocalReply } from '#io/net/http/local-reply.ts'
+import { prependConnectionStep, readFirstBytes } from '#io/net/socket/first-bytes.ts'
 import {
   describeRawConnection,
   type EdgeRequest,
   endpointFromHost,
   isAgentHost,
-} from '../edge/edge-request.ts'
-import type { EndpointPolicies } from '../access/endpoint-policy.ts'
+} from '../ingress/edge/edge-request.ts'
+import type { EndpointPolicies } from '../ingress/access/endpoint-policy.ts'
 import type { ProxyDispatcher } from './dispatch.ts'
 
 export interface TlsPassthroughOptions {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { DEFAULT_ANNOUNCEMENT } from '../../protocol/agent-announcement.ts'
-import { RecordingLogger } from '../../../test/support/piko/recording-logger.ts'
-import { Metrics } from '../../metrics/metrics.ts'
+import { DEFAULT_ANNOUNCEMENT } from '#core/protocol/agent-announcement.ts'
+import { RecordingLogger } from '#test/support/piko/recording-logger.ts'
+import { Metrics } from '#io/metrics/metrics.ts'
 import {
   AgentAnnouncements,
   supportsMakeBeforeBreak,

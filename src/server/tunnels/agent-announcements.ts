@@ -3,19 +3,19 @@ import {
   DEFAULT_ANNOUNCEMENT,
   parseAgentAnnouncement,
   type AgentAnnouncement,
-} from '../../protocol/agent-announcement.ts'
+} from '#core/protocol/agent-announcement.ts'
 import {
   AGENT_HEADER,
   LABELS_HEADER,
   CLIENT_HEADER,
   NODE_FEATURES_HEADER,
   NOTICE_HEADER,
-} from '../../protocol/piko-headers.ts'
-import { NODE_FEATURES_VALUE } from '../../protocol/node-announcement.ts'
-import { serializeNotice } from '../../protocol/node-notice.ts'
-import type { Logger } from '../../log/logger.ts'
-import type { Counter } from '../../metrics/counter.ts'
-import type { Metrics } from '../../metrics/metrics.ts'
+} from '#core/protocol/piko-headers.ts'
+import { NODE_FEATURES_VALUE } from '#core/protocol/node-announcement.ts'
+import { serializeNotice } from '#core/protocol/node-notice.ts'
+import type { Logger } from '#io/log/logger.ts'
+import type { Counter } from '#io/metrics/counter.ts'
+import type { Metrics } from '#io/metrics/metrics.ts'
 
 const NO_ENTRIES = {}
 

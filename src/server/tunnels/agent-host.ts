@@ -1,6 +1,6 @@
-import { type AuthConfig, isAuthEnabled } from '../../auth/settings.ts'
-import type { Diagnostic } from '../../config/schema/section.ts'
-import { normalizeHost } from '../../std/host-name.ts'
+import { type AuthConfig, isAuthEnabled } from '#io/auth/settings.ts'
+import type { Diagnostic } from '#io/config/schema/section.ts'
+import { normalizeHost } from '#std/host-name.ts'
 
 /** The settings that determine whether agents may register on the proxy port. */
 interface AgentHostSettings {

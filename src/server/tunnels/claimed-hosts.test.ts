@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { HostClaims } from '../../cluster/host-claims.ts'
-import type { RouteKey } from '../../cluster/route-key.ts'
-import { RecordingLogger } from '../../../test/support/piko/recording-logger.ts'
-import { HostDirectory } from '../hosts/host-directory.ts'
-import { toRouteKey } from '../tenants/route-key.ts'
+import { HostClaims } from '#core/routing-table/host-claims.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import { RecordingLogger } from '#test/support/piko/recording-logger.ts'
+import { HostDirectory } from '../ingress/hosts/host-directory.ts'
+import { toRouteKey } from '../base/tenants/route-key.ts'
 import { ClaimedHosts } from './claimed-hosts.ts'
 
 beforeEach(() => void vi.useFakeTimers())

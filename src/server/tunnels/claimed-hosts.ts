@@ -1,10 +1,10 @@
-import type { RouteKey } from '../../cluster/route-key.ts'
-import type { Logger } from '../../log/logger.ts'
-import { RepeatFilter } from '../../std/repeat-filter.ts'
-import type { HostTarget } from '../hosts/host-directory.ts'
-import { toRouteKey, displayName, splitRouteKey } from '../tenants/route-key.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import type { Logger } from '#io/log/logger.ts'
+import { RepeatFilter } from '#std/repeat-filter.ts'
+import type { HostTarget } from '../ingress/hosts/host-directory.ts'
+import { toRouteKey, displayName, splitRouteKey } from '../base/tenants/route-key.ts'
 import { LingeringHolds } from './lingering-holds.ts'
-import type { ShareDomain } from '../hosts/share-domain.ts'
+import type { ShareDomain } from '../ingress/hosts/share-domain.ts'
 
 /** The maximum number of custom domains that a node's listeners may claim in total. */
 const HOSTS_MAX = 10_000

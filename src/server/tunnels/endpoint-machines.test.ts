@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { asRouteKey } from '../../cluster/route-key.ts'
-import { RecordingLogger } from '../../../test/support/piko/recording-logger.ts'
+import { asRouteKey } from '#core/routing-table/route-key.ts'
+import { RecordingLogger } from '#test/support/piko/recording-logger.ts'
 import { EndpointMachines } from './endpoint-machines.ts'
 
 const ORDERS = asRouteKey('orders')

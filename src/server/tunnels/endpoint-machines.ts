@@ -1,8 +1,8 @@
-import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
-import { OTHER_MACHINES_HEADER } from '../../protocol/piko-headers.ts'
-import type { RouteKey } from '../../cluster/route-key.ts'
-import type { Logger } from '../../log/logger.ts'
-import { BoundedSet } from '../../std/bounded-map.ts'
+import type { AgentAnnouncement } from '#core/protocol/agent-announcement.ts'
+import { OTHER_MACHINES_HEADER } from '#core/protocol/piko-headers.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import type { Logger } from '#io/log/logger.ts'
+import { BoundedSet } from '#std/bounded-map.ts'
 
 /** The capacity of the set that prevents logging the same endpoint twice. */
 const LOGGED_ENDPOINTS_MAX = 1_000

@@ -1,7 +1,7 @@
-import type { RouteKey } from '../../cluster/route-key.ts'
-import type { Logger } from '../../log/logger.ts'
-import { BoundedSet } from '../../std/bounded-map.ts'
-import { isHostLabel, INVALID_HOST_LABEL_WARNING } from '../../std/host-label.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import type { Logger } from '#io/log/logger.ts'
+import { BoundedSet } from '#std/bounded-map.ts'
+import { isHostLabel, INVALID_HOST_LABEL_WARNING } from '#std/host-label.ts'
 
 /** The capacity of the set that prevents warning about the same endpoint twice. */
 const WARNED_ENDPOINTS_MAX = 1_000

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { asRouteKey } from '../../cluster/route-key.ts'
+import { asRouteKey } from '#core/routing-table/route-key.ts'
 import { ExpectedListeners } from './expected-listeners.ts'
 
 const LISTENER = { routeKey: asRouteKey('shop'), listenerId: 'a1' }

@@ -1,4 +1,4 @@
-import type { RouteKey } from '../../cluster/route-key.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
 
 /** Identifies a tunnel's listener. */
 export interface ListenerRef {

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { asRouteKey } from '../../cluster/route-key.ts'
+import { asRouteKey } from '#core/routing-table/route-key.ts'
 import { Placement } from './placement.ts'
 import type { TunnelSet } from './tunnel-set.ts'
 

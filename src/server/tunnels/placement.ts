@@ -7,7 +7,7 @@ import {
   NODE_HEADER,
   OTHER_NODES_HEADER,
   WANTS_NODES_HEADER,
-} from '../../protocol/piko-headers.ts'
+} from '#core/protocol/piko-headers.ts'
 import type { ListenerRef } from './expected-listeners.ts'
 import type { TunnelSet } from './tunnel-set.ts'
 import type { HandshakeObservations } from './upstream-demand.ts'

@@ -1,8 +1,8 @@
-import { PUBLIC_URL_HEADER } from '../../protocol/piko-headers.ts'
-import { isHostLabel } from '../../std/host-label.ts'
-import { getTenantDomains } from '../../auth/settings.ts'
-import { ShareDomain } from '../hosts/share-domain.ts'
-import { toRouteKey } from '../tenants/route-key.ts'
+import { PUBLIC_URL_HEADER } from '#core/protocol/piko-headers.ts'
+import { isHostLabel } from '#std/host-label.ts'
+import { getTenantDomains } from '#io/auth/settings.ts'
+import { ShareDomain } from '../ingress/hosts/share-domain.ts'
+import { toRouteKey } from '../base/tenants/route-key.ts'
 
 export interface PublicUrlOptions {
   /** `proxy.public_url`, such as `https://*.piko.example.com`. Empty if it is unset. */

@@ -1,5 +1,5 @@
 import { randomFillSync } from 'node:crypto'
-import { assert } from '../../std/assert.ts'
+import { assert } from '#std/assert.ts'
 
 /** Random bytes are fetched in bulk, because a call into OpenSSL costs far more than the bytes. */
 const pool = Buffer.alloc(4_096)

@@ -1,12 +1,12 @@
-import type { ClusterTable } from '../../cluster/cluster-table.ts'
-import { WANTS_UPSTREAMS_KEY, type ClusterNode } from '../../cluster/node.ts'
+import type { ClusterTable } from '#core/routing-table/cluster-table.ts'
+import { WANTS_UPSTREAMS_KEY, type ClusterNode } from '#core/routing-table/node.ts'
 import {
   upstreamsToHandOver,
   upstreamsToDonate,
   upstreamsToShed,
   type RebalanceConfig,
-} from '../../cluster/rebalance.ts'
-import type { Logger } from '../../log/logger.ts'
+} from '#core/routing-table/rebalance.ts'
+import type { Logger } from '#io/log/logger.ts'
 import type { RebalanceRequest, NodeRedialRequest } from './tunnel-set.ts'
 import { UpstreamDemand, type HandshakeObservations } from './upstream-demand.ts'
 

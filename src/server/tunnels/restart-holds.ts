@@ -1,6 +1,6 @@
-import { type ClusterTable, RESTART_HOLD } from '../../cluster/cluster-table.ts'
-import { restartKey } from '../../cluster/node.ts'
-import type { RouteKey } from '../../cluster/route-key.ts'
+import { type ClusterTable, RESTART_HOLD } from '#core/routing-table/cluster-table.ts'
+import { restartKey } from '#core/routing-table/node.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
 import type { ClaimedHosts } from './claimed-hosts.ts'
 import { LingeringHolds } from './lingering-holds.ts'
 import type {

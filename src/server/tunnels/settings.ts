@@ -5,14 +5,14 @@ import {
   optionalFlag,
   integer,
   number,
-} from '../../config/schema/number-fields.ts'
-import { list, section, type ConfigOf } from '../../config/schema/section.ts'
-import { address, url } from '../../config/schema/text-fields.ts'
-import { connectionLimitFields, cidrList, trustedHopsField } from '../../net/limits/settings.ts'
-import { serverTlsSection, unusedClientTlsSection } from '../../net/tls/settings.ts'
-import { hostName } from '../../net/http/host-settings.ts'
-import { allowedOrigins } from '../../net/http/web-page-settings.ts'
-import { authSection, tenantItems, validateTenants } from '../../auth/settings.ts'
+} from '#io/config/schema/number-fields.ts'
+import { list, section, type ConfigOf } from '#io/config/schema/section.ts'
+import { address, url } from '#io/config/schema/text-fields.ts'
+import { connectionLimitFields, cidrList, trustedHopsField } from '#io/net/limits/settings.ts'
+import { serverTlsSection, unusedClientTlsSection } from '#io/net/tls/settings.ts'
+import { hostName } from '#io/net/http/host-settings.ts'
+import { allowedOrigins } from '#io/net/http/web-page-settings.ts'
+import { authSection, tenantItems, validateTenants } from '#io/auth/settings.ts'
 
 /** Limits on upstream port connections and on tunnels. */
 const limitsSection = section(

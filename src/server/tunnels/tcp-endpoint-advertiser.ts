@@ -1,6 +1,6 @@
-import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
-import { tcpKey } from '../../cluster/node.ts'
-import type { RouteKey } from '../../cluster/route-key.ts'
+import type { AgentAnnouncement } from '#core/protocol/agent-announcement.ts'
+import { tcpKey } from '#core/routing-table/node.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
 import type { TlsEndpointAdvertiserOptions } from './tls-endpoint-advertiser.ts'
 
 /**

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { DEFAULT_ANNOUNCEMENT } from '../../protocol/agent-announcement.ts'
-import { asRouteKey } from '../../cluster/route-key.ts'
-import type { LocalUpstream } from '../upstreams/upstream.ts'
+import { DEFAULT_ANNOUNCEMENT } from '#core/protocol/agent-announcement.ts'
+import { asRouteKey } from '#core/routing-table/route-key.ts'
+import type { LocalUpstream } from '../base/upstreams/upstream.ts'
 import { TlsEndpointAdvertiser } from './tls-endpoint-advertiser.ts'
 
 beforeEach(() => void vi.useFakeTimers())

@@ -1,6 +1,6 @@
-import { tlsKey } from '../../cluster/node.ts'
-import type { RouteKey } from '../../cluster/route-key.ts'
-import type { EndpointRegistry } from '../upstreams/registry.ts'
+import { tlsKey } from '#core/routing-table/node.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import type { EndpointRegistry } from '../base/upstreams/registry.ts'
 import { LingeringHolds } from './lingering-holds.ts'
 
 export interface TlsEndpointAdvertiserOptions {

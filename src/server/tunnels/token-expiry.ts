@@ -1,4 +1,4 @@
-import { TIMER_MAX_MS } from '../../std/duration.ts'
+import { TIMER_MAX_MS } from '#std/duration.ts'
 
 /** Callbacks for a token's expiry. */
 export interface TokenExpiryHandler {

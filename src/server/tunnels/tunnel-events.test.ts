@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { DEFAULT_ANNOUNCEMENT } from '../../protocol/agent-announcement.ts'
-import { asRouteKey } from '../../cluster/route-key.ts'
+import { DEFAULT_ANNOUNCEMENT } from '#core/protocol/agent-announcement.ts'
+import { asRouteKey } from '#core/routing-table/route-key.ts'
 import type { Registration } from './handshake.ts'
 import { TunnelEvents, type TunnelCloseInfo } from './tunnel-events.ts'
 

@@ -1,5 +1,5 @@
-import type { YamuxErrorCode } from '../../yamux/errors.ts'
-import type { EventData, NewEvent } from '../events/event.ts'
+import type { YamuxErrorCode } from '#core/yamux/errors.ts'
+import type { EventData, NewEvent } from '../base/events/event.ts'
 import type { Registration } from './handshake.ts'
 
 /** How a tunnel ended. */

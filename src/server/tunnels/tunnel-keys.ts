@@ -1,5 +1,5 @@
-import { parseLostTunnels, parseTunnelKey, type LostTunnel } from '../../protocol/lost-tunnels.ts'
-import { createCallHandler, defineCall, type CallHandler, type Calls } from '../rpc/call.ts'
+import { parseLostTunnels, parseTunnelKey, type LostTunnel } from '#core/protocol/lost-tunnels.ts'
+import { createCallHandler, defineCall, type CallHandler, type Calls } from '../cluster/rpc/call.ts'
 import { randomHex } from './random-hex.ts'
 import type { Tunnel } from './tunnel.ts'
 

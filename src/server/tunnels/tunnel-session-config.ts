@@ -1,6 +1,6 @@
-import type { ReceiveBudget } from '../../std/receive-budget.ts'
-import { DEFAULT_SESSION_CONFIG, FAST_KEEP_ALIVE, type SessionConfig } from '../../yamux/config.ts'
-import { OverloadDetector } from '../../yamux/overload-detector.ts'
+import type { ReceiveBudget } from '#std/receive-budget.ts'
+import { DEFAULT_SESSION_CONFIG, FAST_KEEP_ALIVE, type SessionConfig } from '#core/yamux/config.ts'
+import { OverloadDetector } from '#core/yamux/overload-detector.ts'
 import type { UpstreamLimits } from './settings.ts'
 
 /**

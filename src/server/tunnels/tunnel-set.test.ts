@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { DEFAULT_ANNOUNCEMENT } from '../../protocol/agent-announcement.ts'
-import { asRouteKey, type RouteKey } from '../../cluster/route-key.ts'
-import { Metrics } from '../../metrics/metrics.ts'
+import { DEFAULT_ANNOUNCEMENT } from '#core/protocol/agent-announcement.ts'
+import { asRouteKey, type RouteKey } from '#core/routing-table/route-key.ts'
+import { Metrics } from '#io/metrics/metrics.ts'
 import { TunnelSet, type DrainOptions } from './tunnel-set.ts'
 import type { TunnelDrainOptions, Tunnel } from './tunnel.ts'
 

@@ -1,6 +1,6 @@
-import type { RouteKey } from '../../cluster/route-key.ts'
-import type { Counter } from '../../metrics/counter.ts'
-import type { Metrics } from '../../metrics/metrics.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import type { Counter } from '#io/metrics/counter.ts'
+import type { Metrics } from '#io/metrics/metrics.ts'
 import { ExpectedListeners, type ListenerRef } from './expected-listeners.ts'
 import type { Tunnel } from './tunnel.ts'
 

@@ -4,11 +4,11 @@ import {
   RENEWAL_INTERVAL_MIN_MS,
   serializeRenewalResponse,
   type RenewalResponse,
-} from '../../protocol/token-renewal.ts'
-import type { Grant } from '../../auth/grant.ts'
-import { whenResolved } from '../../auth/port-gate.ts'
-import { ShortMessageReader } from '../../mux/short-message.ts'
-import type { Stream } from '../../yamux/session.ts'
+} from '#core/protocol/token-renewal.ts'
+import type { Grant } from '#io/auth/grant.ts'
+import { whenResolved } from '#io/auth/port-gate.ts'
+import { ShortMessageReader } from '#io/mux/short-message.ts'
+import type { Stream } from '#core/yamux/session.ts'
 import { getRenewalDelayMs, TokenExpiry, type TokenSchedule } from './token-expiry.ts'
 import type { UpstreamError } from './upstream-errors.ts'
 
@@ -41,7 +41,7 @@ export interface TunnelTokenHandler {
 }
 
 /**
- * The renewal state machine for a tunnel's token (protocol/token-renewal.ts):
+ * The renewal state machine for a tunnel's token (core/protocol/token-renewal.ts):
  *
  *     ready ──stream──▶ busy ──refused──▶ over ──last seconds──▶ expiring ──▶ expired
  *       ▲                │

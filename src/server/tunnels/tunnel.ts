@@ -1,26 +1,26 @@
-import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
-import { TunnelSignal } from '../../protocol/tunnel-signal.ts'
-import type { Grant } from '../../auth/grant.ts'
-import type { RouteKey } from '../../cluster/route-key.ts'
-import { encodeCallerHeader } from '../../mux/caller-header.ts'
+import type { AgentAnnouncement } from '#core/protocol/agent-announcement.ts'
+import { TunnelSignal } from '#core/protocol/tunnel-signal.ts'
+import type { Grant } from '#io/auth/grant.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import { encodeCallerHeader } from '#io/mux/caller-header.ts'
 import {
   MuxConnection,
   type MuxConnectionHandler,
   type MuxSharedState,
-} from '../../mux/mux-connection.ts'
-import type { Transport } from '../../mux/transport.ts'
-import type { Counter } from '../../metrics/counter.ts'
-import { ABORT_REASONS } from '../../resume/abort-reason.ts'
-import type { InFlightWork } from '../../net/loop/serving-drain.ts'
-import { YamuxError } from '../../yamux/errors.ts'
-import { GoAwayCode } from '../../yamux/frame.ts'
-import type { Stream, StreamHandler } from '../../yamux/session.ts'
-import type { LocalUpstream, StreamKind } from '../upstreams/upstream.ts'
+} from '#io/mux/mux-connection.ts'
+import type { Transport } from '#io/mux/transport.ts'
+import type { Counter } from '#io/metrics/counter.ts'
+import { ABORT_REASONS } from '#core/resume/abort-reason.ts'
+import type { InFlightWork } from '#io/net/loop/serving-drain.ts'
+import { YamuxError } from '#core/yamux/errors.ts'
+import { GoAwayCode } from '#core/yamux/frame.ts'
+import type { Stream, StreamHandler } from '#core/yamux/session.ts'
+import type { LocalUpstream, StreamKind } from '../base/upstreams/upstream.ts'
 import { randomHex } from './random-hex.ts'
 import type { TunnelSessionConfig } from './tunnel-session-config.ts'
 import type { UpdateStatusReceiver } from './update-status-receiver.ts'
-import { isSlowKeepAlive } from '../../protocol/idle-keep-alive.ts'
-import { IDLE_PING_TIMEOUT_MS } from '../../yamux/keep-alive.ts'
+import { isSlowKeepAlive } from '#core/protocol/idle-keep-alive.ts'
+import { IDLE_PING_TIMEOUT_MS } from '#core/yamux/keep-alive.ts'
 
 /**
  * How long a draining listener has to open a tunnel to another node. It is generous because many

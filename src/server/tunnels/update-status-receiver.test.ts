@@ -1,5 +1,5 @@
 import { beforeEach, expect, test, vi } from 'vitest'
-import { STATUS_INTERVAL_MIN_MS, STATUS_PREFIX } from '../../protocol/update-status.ts'
+import { STATUS_INTERVAL_MIN_MS, STATUS_PREFIX } from '#core/protocol/update-status.ts'
 import { RECEIVE_TIMEOUT_MS } from './tunnel-token.ts'
 import { UpdateStatusReceiver } from './update-status-receiver.ts'
 

@@ -1,13 +1,13 @@
-import { ShortMessageReader } from '../../mux/short-message.ts'
-import { RENEWAL_BYTES_MAX } from '../../protocol/token-renewal.ts'
+import { ShortMessageReader } from '#io/mux/short-message.ts'
+import { RENEWAL_BYTES_MAX } from '#core/protocol/token-renewal.ts'
 import {
   sanitizeUpdateStatus,
   STATUS_INTERVAL_MIN_MS,
   STATUS_PREFIX,
-} from '../../protocol/update-status.ts'
-import type { UpdateStatus } from '../../protocol/updates.ts'
-import { tryParseJson } from '../../std/shape.ts'
-import type { Stream } from '../../yamux/session.ts'
+} from '#core/protocol/update-status.ts'
+import type { UpdateStatus } from '#core/protocol/updates.ts'
+import { tryParseJson } from '#std/shape.ts'
+import type { Stream } from '#core/yamux/session.ts'
 import { RECEIVE_TIMEOUT_MS } from './tunnel-token.ts'
 
 /** One status stream and one renewal stream. */
@@ -20,8 +20,8 @@ export interface UpdateStatusHandler {
 }
 
 /**
- * Holds the update status of one tunnel (protocol/update-status.ts). It reads all streams that the
- * listener opens, because only their content distinguishes a status from a token renewal.
+ * Holds the update status of one tunnel (core/protocol/update-status.ts). It reads all streams that
+ * the listener opens, because only their content distinguishes a status from a token renewal.
  */
 export class UpdateStatusReceiver {
   /** Undefined if the agent has no status, or sent a malformed one. */

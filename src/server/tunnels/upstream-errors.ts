@@ -1,4 +1,4 @@
-import type { ReplyHeaders } from '../../net/http/local-reply.ts'
+import type { ReplyHeaders } from '#io/net/http/local-reply.ts'
 
 /**
  * A handshake rejection: the response status and its JSON `error`. An empty `error` means no body.

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
-import { isNodeQueryPath } from '../../protocol/node-queries.ts'
-import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
+import { isNodeQueryPath } from '#core/protocol/node-queries.ts'
+import type { AgentAnnouncement } from '#core/protocol/agent-announcement.ts'
 import {
   LOST_TUNNELS_HEADER,
   OBSERVED_IP_HEADER,
@@ -9,44 +9,48 @@ import {
   RENEW_IN_HEADER,
   TENANT_HEADER,
   TUNNEL_KEY_HEADER,
-} from '../../protocol/piko-headers.ts'
-import { whenResolved, type PortGate } from '../../auth/port-gate.ts'
-import type { RouteKey } from '../../cluster/route-key.ts'
-import type { Logger } from '../../log/logger.ts'
-import type { Metrics } from '../../metrics/metrics.ts'
-import { type MuxSharedState, MuxConnection } from '../../mux/mux-connection.ts'
-import type { Transport } from '../../mux/transport.ts'
-import type { Http1Connection } from '../../net/edge/http1-connection.ts'
-import type { Http1Request } from '../../net/edge/http1-request.ts'
-import type { ClientRequest } from '../../net/edge/client-request.ts'
-import { LocalRequest, type Reply } from '../../net/edge/local-request.ts'
-import { LocalServer } from '../../net/edge/local-server.ts'
-import type { PortTlsConfig } from '../../net/edge/socket-server.ts'
-import { type LocalReply, requestError } from '../../net/http/local-reply.ts'
-import type { OriginCheck } from '../../net/http/origin-check.ts'
-import { isDownloadPath, isEnrollmentPath } from '../../net/http/port-routes.ts'
-import { type BatchLimits, PacedQueue } from '../../net/limits/paced-queue.ts'
-import type { InFlightWork } from '../../net/loop/serving-drain.ts'
-import { markTransferred } from '../../net/socket/moved-connection.ts'
-import { peerAddress } from '../../net/socket/peer-address.ts'
-import { formatDuration } from '../../std/duration.ts'
-import type { ReceiveBudget } from '../../std/receive-budget.ts'
-import type { HostPort } from '../../std/host-port.ts'
-import { mergeObjects } from '../../std/merge-objects.ts'
-import { RepeatFilter } from '../../std/repeat-filter.ts'
-import { acceptWebSocket } from '../../websocket/accept.ts'
-import type { SessionConfig } from '../../yamux/config.ts'
-import { YamuxError } from '../../yamux/errors.ts'
-import { GoAwayCode } from '../../yamux/frame.ts'
-import type { ListenerWithHosts, HostWithoutCertificate } from '../certificates/port-tls.ts'
-import type { NewEvent } from '../events/event.ts'
-import type { ExceededLimits } from '../limits/exceeded-limits.ts'
-import type { PortGuard } from '../limits/port-guard.ts'
-import { type Client, clientUsesTls, type TrustedProxies } from '../access/client-address.ts'
-import type { EndpointPolicies } from '../access/endpoint-policy.ts'
-import type { TenantQuotas } from '../tenants/quotas.ts'
-import type { TenantDirectory } from '../tenants/tenant-directory.ts'
-import type { EndpointRegistry } from '../upstreams/registry.ts'
+} from '#core/protocol/piko-headers.ts'
+import { whenResolved, type PortGate } from '#io/auth/port-gate.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import type { Logger } from '#io/log/logger.ts'
+import type { Metrics } from '#io/metrics/metrics.ts'
+import { type MuxSharedState, MuxConnection } from '#io/mux/mux-connection.ts'
+import type { Transport } from '#io/mux/transport.ts'
+import type { Http1Connection } from '#io/net/edge/http1-connection.ts'
+import type { Http1Request } from '#io/net/edge/http1-request.ts'
+import type { ClientRequest } from '#io/net/edge/client-request.ts'
+import { LocalRequest, type Reply } from '#io/net/edge/local-request.ts'
+import { LocalServer } from '#io/net/edge/local-server.ts'
+import type { PortTlsConfig } from '#io/net/edge/socket-server.ts'
+import { type LocalReply, requestError } from '#io/net/http/local-reply.ts'
+import type { OriginCheck } from '#io/net/http/origin-check.ts'
+import { isDownloadPath, isEnrollmentPath } from '#io/net/http/port-routes.ts'
+import { type BatchLimits, PacedQueue } from '#io/net/limits/paced-queue.ts'
+import type { InFlightWork } from '#io/net/loop/serving-drain.ts'
+import { markTransferred } from '#io/net/socket/moved-connection.ts'
+import { peerAddress } from '#io/net/socket/peer-address.ts'
+import { formatDuration } from '#std/duration.ts'
+import type { ReceiveBudget } from '#std/receive-budget.ts'
+import type { HostPort } from '#std/host-port.ts'
+import { mergeObjects } from '#std/merge-objects.ts'
+import { RepeatFilter } from '#std/repeat-filter.ts'
+import { acceptWebSocket } from '#io/websocket/accept.ts'
+import type { SessionConfig } from '#core/yamux/config.ts'
+import { YamuxError } from '#core/yamux/errors.ts'
+import { GoAwayCode } from '#core/yamux/frame.ts'
+import type { ListenerWithHosts, HostWithoutCertificate } from '../ingress/certificates/port-tls.ts'
+import type { NewEvent } from '../base/events/event.ts'
+import type { ExceededLimits } from '../ingress/limits/exceeded-limits.ts'
+import type { PortGuard } from '../ingress/limits/port-guard.ts'
+import {
+  type Client,
+  clientUsesTls,
+  type TrustedProxies,
+} from '../ingress/access/client-address.ts'
+import type { EndpointPolicies } from '../ingress/access/endpoint-policy.ts'
+import type { TenantQuotas } from '../base/tenants/quotas.ts'
+import type { TenantDirectory } from '../base/tenants/tenant-directory.ts'
+import type { EndpointRegistry } from '../base/upstreams/registry.ts'
 import { AgentAnnouncements, buildNoticeHeader } from './agent-announcements.ts'
 import type { ClaimedHosts } from './claimed-hosts.ts'
 import { DialLoadShedder, SHED_ERROR } from './dial-load-shedder.ts'
@@ -63,7 +67,7 @@ import { newTunnelKey, TunnelKeys } from './tunnel-keys.ts'
 import { TunnelLimits } from './tunnel-limits.ts'
 import { buildTunnelSessionConfig } from './tunnel-session-config.ts'
 import { TunnelSet, type DrainOptions } from './tunnel-set.ts'
-import type { Calls } from '../rpc/call.ts'
+import type { Calls } from '../cluster/rpc/call.ts'
 import type { UpstreamError } from './upstream-errors.ts'
 import type { RestartHolds } from './restart-holds.ts'
 
@@ -121,7 +125,7 @@ export interface UpstreamPortOptions {
   readonly shedding?: DialLoadShedder
 }
 
-/** Serves agents that enroll or request their next token (protocol/enrollment.ts). */
+/** Serves agents that enroll or request their next token (core/protocol/enrollment.ts). */
 export interface EnrollmentRoute {
   /**
    * Serves an enrollment request. `address` is the client IP as reported by trusted proxies. The
@@ -132,7 +136,7 @@ export interface EnrollmentRoute {
   respondOnTunnel(body: string, publicKey: string): object | undefined
 }
 
-/** Serves the routes of protocol/node-queries.ts. */
+/** Serves the routes of core/protocol/node-queries.ts. */
 export interface QueryRoutes {
   /** The promise never rejects. */
   respond(request: LocalRequest, address: string): Promise<LocalReply>

@@ -2,12 +2,9 @@ import { randomBytes } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { loadavg } from 'node:os'
 import { join } from 'node:path'
-import { listen } from '../../../src/sdk/index.ts'
-import { AGENT_RECORD } from '../../../src/server/features/agents/agent-record.ts'
-import {
-  LAST_SEEN,
-  encodeListener,
-} from '../../../src/server/features/agents/directory/last-seen.ts'
+import { listen } from '#sdk/index.ts'
+import { AGENT_RECORD } from '#server/features/agents/agent-record.ts'
+import { LAST_SEEN, encodeListener } from '#server/features/agents/directory/last-seen.ts'
 import { launchChromium } from '../../support/pages/browser.ts'
 import type { CampaignCommand, Flags } from '../command.ts'
 import { ProcessCluster, SECRET, type ServerNode } from '../cluster/process-cluster.ts'

@@ -5,7 +5,7 @@ import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { connect, createSecureContext, type SecureContext } from 'node:tls'
-import { CERTIFICATE_RECORD } from '../../../src/server/features/acme/records.ts'
+import { CERTIFICATE_RECORD } from '#server/features/acme/records.ts'
 import { readCertificate, type TestCa } from '../../support/tls/certificates.ts'
 import { PIKO } from '../cluster/process-cluster.ts'
 

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto'
 import { request as httpRequest } from 'node:http'
 import type { Agent, IncomingMessage } from 'node:http'
-import { randomBelow } from '../../../src/std/prng.ts'
-import type { Random } from '../../../src/std/prng.ts'
+import { randomBelow } from '#std/prng.ts'
+import type { Random } from '#std/prng.ts'
 import { patternBytes } from './pattern-service.ts'
 
 /** The result of a request. `wrong` must never happen: a complete but incorrect response. */

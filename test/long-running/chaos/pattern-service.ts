@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { createServer } from 'node:http'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
-import { randomBelow, seededRandom } from '../../../src/std/prng.ts'
+import { randomBelow, seededRandom } from '#std/prng.ts'
 
 /** A prime, so that a shift by whole pieces changes the bytes. */
 const PERIOD_BYTES = 1_000_003

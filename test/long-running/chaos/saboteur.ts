@@ -1,7 +1,7 @@
 import { connect, createServer } from 'node:net'
 import type { AddressInfo, Server, Socket } from 'node:net'
-import { randomBelow } from '../../../src/std/prng.ts'
-import type { Random } from '../../../src/std/prng.ts'
+import { randomBelow } from '#std/prng.ts'
+import type { Random } from '#std/prng.ts'
 
 /** How a connection fails: an orderly end, a reset, or the end of one direction only. */
 const DEATHS = ['fin', 'rst', 'half'] as const

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { freePorts } from '../../../benchmarks/free-ports.ts'
-import type { LogLine } from '../../../src/cli/test-cluster/log-line.ts'
-import { PikoProcess } from '../../../src/cli/test-cluster/piko-process.ts'
+import type { LogLine } from '#cli/test-cluster/log-line.ts'
+import { PikoProcess } from '#cli/test-cluster/piko-process.ts'
 import type { Host } from '../../support/network/network-namespaces.ts'
 
 /** The bundle of this checkout. */

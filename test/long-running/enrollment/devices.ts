@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { enroll, listen } from '../../../src/sdk/index.ts'
+import { enroll, listen } from '#sdk/index.ts'
 import { Ticker } from '../ticker.ts'
 
 /**

@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer'
 import fc from 'fast-check'
 import type { Arbitrary } from 'fast-check'
-import { unreachable } from '../../../src/std/assert.ts'
+import { unreachable } from '#std/assert.ts'
 
 /** One change of the input. Positions are fractions, to fit any length. */
 export type Blow =

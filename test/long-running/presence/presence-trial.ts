@@ -1,8 +1,8 @@
 import { once } from 'node:events'
 import { Agent as HttpAgent, get, request, type IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
-import { TcpBalancer } from '../../../src/cli/test-cluster/tcp-balancer.ts'
-import { listen, serve, type Listener } from '../../../src/sdk/index.ts'
+import { TcpBalancer } from '#cli/test-cluster/tcp-balancer.ts'
+import { listen, serve, type Listener } from '#sdk/index.ts'
 import { ProcessCluster, SECRET, type ServerNode } from '../cluster/process-cluster.ts'
 import { Ticker } from '../ticker.ts'
 

@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto'
 import { join } from 'node:path'
-import { enroll } from '../../../src/sdk/index.ts'
+import { enroll } from '#sdk/index.ts'
 import type { ServerNode } from '../cluster/process-cluster.ts'
 import type { QuorumCluster } from './quorum-cluster.ts'
 

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { randomBelow, seededRandom } from '../../../src/std/prng.ts'
+import { randomBelow, seededRandom } from '#std/prng.ts'
 import type { ServerNode } from '../cluster/process-cluster.ts'
 import { QuorumCluster } from './quorum-cluster.ts'
 import { ServiceClients } from './service-clients.ts'

@@ -1,4 +1,4 @@
-import { randomBelow, type Random } from '../../../src/std/prng.ts'
+import { randomBelow, type Random } from '#std/prng.ts'
 import { CLEAN_LINK } from './network.ts'
 import type { SimProcess } from './sim-process.ts'
 import type { RareState } from './rare-states.ts'

@@ -1,6 +1,6 @@
 import type { SimProcess } from './sim-process.ts'
 import type { World } from './world.ts'
-import { asRouteKey } from '../../../src/cluster/route-key.ts'
+import { asRouteKey } from '#core/routing-table/route-key.ts'
 
 /**
  * Checks liveness: every running node knows exactly the running nodes, and routes exactly to their

@@ -1,8 +1,5 @@
 import { expect, test } from 'vitest'
-import {
-  AGENT_RECORD,
-  AGENT_REMOVAL_RECORD,
-} from '../../../src/server/features/agents/agent-record.ts'
+import { AGENT_RECORD, AGENT_REMOVAL_RECORD } from '#server/features/agents/agent-record.ts'
 import { VotingDisk } from './enrollment/enrolling-node.ts'
 import {
   EnrollmentRun,

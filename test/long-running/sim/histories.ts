@@ -1,4 +1,4 @@
-import type { Entry } from '../../../src/gossip/entry.ts'
+import type { Entry } from '#core/gossip/entry.ts'
 import type { SimProcess } from './sim-process.ts'
 
 /** All changes of one incarnation in order: change v is at index v - 1. */

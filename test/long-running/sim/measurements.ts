@@ -1,4 +1,4 @@
-import { assert } from '../../../src/std/assert.ts'
+import { assert } from '#std/assert.ts'
 import { runUntilAgreed } from './convergence.ts'
 import { CLEAN_LINK } from './network.ts'
 import { quantile, Spread } from './spread.ts'

@@ -1,4 +1,4 @@
-import type { Random } from '../../../src/std/prng.ts'
+import type { Random } from '#std/prng.ts'
 import type { EventQueue } from './event-queue.ts'
 
 /** The properties of a link. All links of a network have the same unless overridden. */

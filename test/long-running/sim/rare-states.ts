@@ -1,9 +1,9 @@
-import { decodeMessage } from '../../../src/gossip/codec.ts'
+import { decodeMessage } from '#core/gossip/codec.ts'
 import type { Checker } from './checker.ts'
 import type { Step } from './sim-process.ts'
 import { Sometimes } from './sometimes.ts'
 import type { World } from './world.ts'
-import { asRouteKey } from '../../../src/cluster/route-key.ts'
+import { asRouteKey } from '#core/routing-table/route-key.ts'
 
 const RARE_STATES = [
   'a process took its next life',

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { upstreamsToShed } from '../../../src/cluster/rebalance.ts'
-import { randomBelow, seededRandom } from '../../../src/std/prng.ts'
-import type { Random } from '../../../src/std/prng.ts'
+import { upstreamsToShed } from '#core/routing-table/rebalance.ts'
+import { randomBelow, seededRandom } from '#std/prng.ts'
+import type { Random } from '#std/prng.ts'
 import { SEED } from '../../support/runner/seed.ts'
 
 const CONFIG = { threshold: 0.2, shedRate: 0.01, minConns: 50 }

@@ -1,4 +1,4 @@
-import { seededRandom } from '../../../src/std/prng.ts'
+import { seededRandom } from '#std/prng.ts'
 import { Chaos } from './chaos.ts'
 import { Violation, type CheckerFactory } from './checker.ts'
 import { difference, runUntilAgreed } from './convergence.ts'

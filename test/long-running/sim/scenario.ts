@@ -1,10 +1,10 @@
-import { parseDuration } from '../../../src/std/duration.ts'
+import { parseDuration } from '#std/duration.ts'
 import { Violation } from './checker.ts'
 import { difference, runUntilAgreed } from './convergence.ts'
 import { INVARIANTS } from './invariants.ts'
 import type { SimProcess } from './sim-process.ts'
 import { World, type WorldOptions } from './world.ts'
-import { asRouteKey } from '../../../src/cluster/route-key.ts'
+import { asRouteKey } from '#core/routing-table/route-key.ts'
 
 export const AS_TOLD = 'as told'
 

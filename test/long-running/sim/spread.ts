@@ -1,4 +1,4 @@
-import { asRouteKey, type RouteKey } from '../../../src/cluster/route-key.ts'
+import { asRouteKey, type RouteKey } from '#core/routing-table/route-key.ts'
 import type { SimProcess } from './sim-process.ts'
 import type { World } from './world.ts'
 

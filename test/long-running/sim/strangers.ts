@@ -1,4 +1,4 @@
-import { randomBelow, type Random } from '../../../src/std/prng.ts'
+import { randomBelow, type Random } from '#std/prng.ts'
 import type { CheckerFactory } from './checker.ts'
 import { STRANGER_PREFIX } from './checkers/packet-budget.ts'
 import { pick } from './swarm.ts'

@@ -1,6 +1,6 @@
-import type { GossipConfig } from '../../../src/gossip/config.ts'
-import type { Random } from '../../../src/std/prng.ts'
-import { randomBelow } from '../../../src/std/prng.ts'
+import type { GossipConfig } from '#core/gossip/config.ts'
+import type { Random } from '#std/prng.ts'
+import { randomBelow } from '#std/prng.ts'
 import type { LinkQuality } from './network.ts'
 
 /** All faults. Each seed has about half of them, because too many at once hide each other. */

@@ -1,5 +1,5 @@
 import { freePorts } from '../../../benchmarks/free-ports.ts'
-import { formatDuration } from '../../../src/std/duration.ts'
+import { formatDuration } from '#std/duration.ts'
 import { Balancer, type Balance } from '../cluster/haproxy.ts'
 import { ProcessCluster } from '../cluster/process-cluster.ts'
 import { Ticker } from '../ticker.ts'

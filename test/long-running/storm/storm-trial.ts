@@ -1,4 +1,4 @@
-import type { LogLine } from '../../../src/cli/test-cluster/log-line.ts'
+import type { LogLine } from '#cli/test-cluster/log-line.ts'
 import { Ticker } from '../ticker.ts'
 import { StormFleet, type StormFleetOptions } from './storm-fleet.ts'
 import { describeUsage } from './storm-usage.ts'

@@ -1,4 +1,4 @@
-import type { LogLine } from '../../../src/cli/test-cluster/log-line.ts'
+import type { LogLine } from '#cli/test-cluster/log-line.ts'
 
 /** Which endpoints have tunnels to which nodes, according to the logs of the nodes. */
 export class TunnelCensus {

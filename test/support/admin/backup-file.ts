@@ -2,7 +2,7 @@ import { buffer } from 'node:stream/consumers'
 import {
   decryptBackup as openedBackup,
   encryptBackup as sealedBackup,
-} from '../../../src/cli/backup/sealed-backup.ts'
+} from '#cli/backup/sealed-backup.ts'
 
 /** The bytes of a backup with these records. */
 export async function sealBackup(records: readonly object[], passphrase: string): Promise<Buffer> {

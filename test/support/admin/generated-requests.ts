@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { request as httpRequest } from 'node:http'
-import { seededRandom } from '../../../src/std/prng.ts'
+import { seededRandom } from '#std/prng.ts'
 
 /** Requests for every operation that is not a GET, generated from the OpenAPI document alone. */
 

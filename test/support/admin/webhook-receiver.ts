@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { once, EventEmitter } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { onTestFinished } from 'vitest'
-import type { EventDocument } from '../../../src/server/events/event.ts'
+import type { EventDocument } from '#server/base/events/event.ts'
 import { bodyOf } from '../http/http-client.ts'
 import { HttpService } from '../http/http-service.ts'
 

@@ -1,5 +1,5 @@
 import { onTestFinished } from 'vitest'
-import type { HostPort } from '../../../src/std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { basic, HTPASSWD } from './htpasswd.ts'
 import { send } from '../http/http-client.ts'
 import { HttpService } from '../http/http-service.ts'

@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs'
-import { getContextPath } from '../../../src/cli/contexts/context-file.ts'
-import { getEndpointLogin } from '../../../src/cli/contexts/endpoint-login.ts'
+import { getContextPath } from '#cli/contexts/context-file.ts'
+import { getEndpointLogin } from '#cli/contexts/endpoint-login.ts'
 import { runPiko } from '../piko/run-piko.ts'
 
 /** A user of the node at `url`, with logins in `directory`. `approve` plays the browser. */

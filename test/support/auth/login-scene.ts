@@ -1,5 +1,5 @@
 import { WebSocketServer } from 'ws'
-import type { HostPort } from '../../../src/std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { cleanUp } from '../runner/clean-up.ts'
 import { startBalancer, startMember, type ClusterMember } from '../piko/cluster.ts'
 import { send } from '../http/http-client.ts'

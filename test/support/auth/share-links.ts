@@ -1,4 +1,4 @@
-import type { HostPort } from '../../../src/std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { send } from '../http/http-client.ts'
 import { secondsFromNow, type SigningKey, signToken } from './token-keys.ts'
 

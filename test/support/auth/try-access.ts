@@ -1,6 +1,6 @@
 import { request as httpRequest } from 'node:http'
 import type { IncomingMessage } from 'node:http'
-import type { HostPort } from '../../../src/std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { bodyOf } from '../http/http-client.ts'
 
 /** The response to a client that may not be authorized. */

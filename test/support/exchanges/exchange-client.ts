@@ -3,7 +3,7 @@ import { Agent, request as httpRequest } from 'node:http'
 import type { ClientRequest, IncomingHttpHeaders } from 'node:http'
 import { connect as connectHttp2, constants, type ClientHttp2Session } from 'node:http2'
 import { connect, type Socket } from 'node:net'
-import type { HostPort } from '../../../src/std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { ClientExchange, type Sender } from './client-exchange.ts'
 
 export const PROTOCOLS = ['HTTP/1.1', 'HTTP/2'] as const

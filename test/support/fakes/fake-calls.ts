@@ -1,5 +1,5 @@
-import type { CallHandler, Calls } from '../../../src/server/rpc/call.ts'
-import { NodeCallError } from '../../../src/server/rpc/node-calls.ts'
+import type { CallHandler, Calls } from '#server/cluster/rpc/call.ts'
+import { NodeCallError } from '#server/cluster/rpc/node-calls.ts'
 
 /** An in-memory RPC network. Calls are serialized as JSON and delivered immediately. */
 export class FakeCalls {

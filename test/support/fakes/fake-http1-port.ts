@@ -1,8 +1,8 @@
-import { InFlightSet } from '../../../src/net/loop/in-flight-set.ts'
-import { BatchFlusher } from '../../../src/net/loop/batch-flusher.ts'
-import { LoopQuota } from '../../../src/net/loop/loop-quota.ts'
-import { Http1Connection, type Http1Handler } from '../../../src/net/edge/http1-connection.ts'
-import { violationResponse } from '../../../src/net/edge/violation-response.ts'
+import { InFlightSet } from '#io/net/loop/in-flight-set.ts'
+import { BatchFlusher } from '#io/net/loop/batch-flusher.ts'
+import { LoopQuota } from '#io/net/loop/loop-quota.ts'
+import { Http1Connection, type Http1Handler } from '#io/net/edge/http1-connection.ts'
+import { violationResponse } from '#io/net/edge/violation-response.ts'
 import type { FakeSocket } from './fake-socket.ts'
 
 export const HEAD_MS = 10_000

@@ -1,13 +1,9 @@
-import {
-  MuxConnection,
-  MuxSharedState,
-  type MuxConnectionHandler,
-} from '../../../src/mux/mux-connection.ts'
-import type { Transport, TransportHandler } from '../../../src/mux/transport.ts'
-import { DEFAULT_SESSION_CONFIG } from '../../../src/yamux/config.ts'
-import { YamuxError } from '../../../src/yamux/errors.ts'
-import { GoAwayCode } from '../../../src/yamux/frame.ts'
-import type { Stream, StreamHandler } from '../../../src/yamux/session.ts'
+import { MuxConnection, MuxSharedState, type MuxConnectionHandler } from '#io/mux/mux-connection.ts'
+import type { Transport, TransportHandler } from '#io/mux/transport.ts'
+import { DEFAULT_SESSION_CONFIG } from '#core/yamux/config.ts'
+import { YamuxError } from '#core/yamux/errors.ts'
+import { GoAwayCode } from '#core/yamux/frame.ts'
+import type { Stream, StreamHandler } from '#core/yamux/session.ts'
 
 /** One end of a connection in memory. Bytes arrive in a later tick of the event loop. */
 class MemoryTransport implements Transport {

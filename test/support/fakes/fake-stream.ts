@@ -1,4 +1,4 @@
-import type { Stream } from '../../../src/yamux/session.ts'
+import type { Stream } from '#core/yamux/session.ts'
 
 /** A tunnel stream that records what is done to it. */
 export class FakeStream implements Stream {

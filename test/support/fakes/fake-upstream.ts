@@ -1,12 +1,12 @@
-import { asRouteKey } from '../../../src/cluster/route-key.ts'
-import { ERROR_REPLIES } from '../../../src/net/http/local-reply.ts'
-import { InFlightSet } from '../../../src/net/loop/in-flight-set.ts'
-import type { AttemptsDeps, Route, UpstreamSource } from '../../../src/server/routing/attempts.ts'
-import type { Outcome } from '../../../src/server/routing/client-exchange.ts'
-import { EndpointHolds } from '../../../src/server/routing/endpoint-holds.ts'
-import type { Upstream } from '../../../src/server/upstreams/upstream.ts'
-import { YamuxError, type YamuxErrorCode } from '../../../src/yamux/errors.ts'
-import type { Stream, StreamHandler } from '../../../src/yamux/stream.ts'
+import { asRouteKey } from '#core/routing-table/route-key.ts'
+import { ERROR_REPLIES } from '#io/net/http/local-reply.ts'
+import { InFlightSet } from '#io/net/loop/in-flight-set.ts'
+import type { AttemptsDeps, Route, UpstreamSource } from '#server/proxy/routing/attempts.ts'
+import type { Outcome } from '#server/proxy/routing/client-exchange.ts'
+import { EndpointHolds } from '#server/proxy/routing/endpoint-holds.ts'
+import type { Upstream } from '#server/base/upstreams/upstream.ts'
+import { YamuxError, type YamuxErrorCode } from '#core/yamux/errors.ts'
+import type { Stream, StreamHandler } from '#core/yamux/stream.ts'
 
 /** A stream without a session. The test acts as the peer and reads the calls on the stream. */
 export interface FakeStream extends Stream {

@@ -1,7 +1,7 @@
-import { FrameType } from '../../../src/resume/frame.ts'
-import { ResumableStream } from '../../../src/resume/resumable-stream.ts'
-import { randomBelow, seededRandom } from '../../../src/std/prng.ts'
-import { YamuxError } from '../../../src/yamux/errors.ts'
+import { FrameType } from '#core/resume/frame.ts'
+import { ResumableStream } from '#core/resume/resumable-stream.ts'
+import { randomBelow, seededRandom } from '#std/prng.ts'
+import { YamuxError } from '#core/yamux/errors.ts'
 
 export const TIMEOUT_MS = 120_000
 

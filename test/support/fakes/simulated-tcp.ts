@@ -1,4 +1,4 @@
-import type { Random } from '../../../src/std/prng.ts'
+import type { Random } from '#std/prng.ts'
 import type { EventQueue } from '../../long-running/sim/event-queue.ts'
 
 const SEGMENT_BYTES = 1_448

@@ -1,14 +1,9 @@
-import { DEFAULT_SESSION_CONFIG } from '../../../src/yamux/config.ts'
-import type { SessionConfig } from '../../../src/yamux/config.ts'
-import type { YamuxError } from '../../../src/yamux/errors.ts'
-import {
-  FrameType,
-  HEADER_BYTES,
-  INITIAL_WINDOW_BYTES,
-  writeHeader,
-} from '../../../src/yamux/frame.ts'
-import { Session } from '../../../src/yamux/session.ts'
-import type { SessionOwner, Stream, StreamHandler } from '../../../src/yamux/session.ts'
+import { DEFAULT_SESSION_CONFIG } from '#core/yamux/config.ts'
+import type { SessionConfig } from '#core/yamux/config.ts'
+import type { YamuxError } from '#core/yamux/errors.ts'
+import { FrameType, HEADER_BYTES, INITIAL_WINDOW_BYTES, writeHeader } from '#core/yamux/frame.ts'
+import { Session } from '#core/yamux/session.ts'
+import type { SessionOwner, Stream, StreamHandler } from '#core/yamux/session.ts'
 
 /*
  * A yamux session whose peer is the test. Frames are written as `Type|FLAG|FLAG stream value`; the

@@ -2,7 +2,7 @@ import { request as httpRequest } from 'node:http'
 import { request as httpsRequest } from 'node:https'
 import type { ConnectionOptions } from 'node:tls'
 import type { ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
-import type { HostPort } from '../../../src/std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { ENDPOINT } from '../piko/piko.ts'
 
 export interface ErrorResponse {

@@ -1,6 +1,6 @@
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
-import type { HostPort } from '../../../src/std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 
 /** How the peer ended the connection: with FIN, or with an abort. */
 export type WireEnd = 'end' | 'reset'

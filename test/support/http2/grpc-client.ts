@@ -9,7 +9,7 @@ import {
 } from '@grpc/grpc-js'
 import { once } from 'node:events'
 import { onTestFinished } from 'vitest'
-import type { HostPort } from '../../../src/std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { ENDPOINT } from '../piko/endpoint.ts'
 import { clientPings } from './grpc-pings.ts'
 

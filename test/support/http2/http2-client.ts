@@ -9,7 +9,7 @@ import type {
   SecureClientSessionOptions,
 } from 'node:http2'
 import { onTestFinished } from 'vitest'
-import type { HostPort } from '../../../src/std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { ENDPOINT } from '../piko/endpoint.ts'
 
 type ResponseHeaders = IncomingHttpHeaders & IncomingHttpStatusHeader

@@ -1,12 +1,9 @@
-import type { CloseCause } from '../../../src/http2/close-cause.ts'
-import { ClientConnection } from '../../../src/http2/client-connection.ts'
-import { type ConnectionConfig, DEFAULT_CONNECTION_CONFIG } from '../../../src/http2/config.ts'
-import { HeaderDecoder } from '../../../src/http2/hpack/header-decoder.ts'
-import {
-  ServerConnection,
-  type ServerConnectionOwner,
-} from '../../../src/http2/server-connection.ts'
-import type { Stream, StreamHandler } from '../../../src/http2/stream/stream.ts'
+import type { CloseCause } from '#core/http2/close-cause.ts'
+import { ClientConnection } from '#core/http2/client-connection.ts'
+import { type ConnectionConfig, DEFAULT_CONNECTION_CONFIG } from '#core/http2/config.ts'
+import { HeaderDecoder } from '#core/http2/hpack/header-decoder.ts'
+import { ServerConnection, type ServerConnectionOwner } from '#core/http2/server-connection.ts'
+import type { Stream, StreamHandler } from '#core/http2/stream/stream.ts'
 import { FrameType, frames, type Http2Field, PREFACE, readFrame } from './http2-frames.ts'
 import type { ReceivedFrame } from './http2-frames.ts'
 

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import { HeaderDecoder } from '../../../src/http2/hpack/header-decoder.ts'
-import type { HostPort } from '../../../src/std/host-port.ts'
+import { HeaderDecoder } from '#core/http2/hpack/header-decoder.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { frames, FrameFlag, FrameType, PREFACE, readFrame } from './http2-frames.ts'
 import type { ReceivedFrame } from './http2-frames.ts'
 

@@ -1,4 +1,4 @@
-import { formatHostPort } from '../../../src/std/host-port.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { startMember, type ClusterMember } from '../piko/cluster.ts'
 
 /**

@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { onTestFinished } from 'vitest'
 import { freePorts } from '../../../benchmarks/free-ports.ts'
-import { formatHostPort, type HostPort } from '../../../src/std/host-port.ts'
+import { formatHostPort, type HostPort } from '#std/host-port.ts'
 
 /** Returns the reason to skip tests that need Prometheus, or undefined if it is installed. */
 export function whyNoPrometheus(): string | undefined {

@@ -1,8 +1,8 @@
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { onTestFinished } from 'vitest'
-import { listen } from '../../../src/net/socket/listen.ts'
-import type { HostPort } from '../../../src/std/host-port.ts'
+import { listen } from '#io/net/socket/listen.ts'
+import type { HostPort } from '#std/host-port.ts'
 
 /** A TCP proxy that can stall its connections without losing data, as in a network outage. */
 export class StallingLink {

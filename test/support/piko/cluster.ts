@@ -2,9 +2,9 @@ import { onTestFinished } from 'vitest'
 import { freePorts } from '../../../benchmarks/free-ports.ts'
 import type { RunningServer } from './piko.ts'
 import { ENDPOINT, startServer } from './piko.ts'
-import { TcpBalancer } from '../../../src/cli/test-cluster/tcp-balancer.ts'
-import { formatHostPort } from '../../../src/std/host-port.ts'
-import type { HostPort } from '../../../src/std/host-port.ts'
+import { TcpBalancer } from '#cli/test-cluster/tcp-balancer.ts'
+import { formatHostPort } from '#std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { BUNDLE, RunningProgram } from './running-program.ts'
 
 /** A node of a cluster in this process. */

@@ -1,5 +1,5 @@
 import { onTestFinished, vi } from 'vitest'
-import { StrikeCounter } from '../../../src/net/limits/bans.ts'
+import { StrikeCounter } from '#io/net/limits/bans.ts'
 
 /** Stops the clock of the per-second ban threshold, which a busy machine is too slow to reach. */
 export function countStrikesInOneWindow(): void {

@@ -1,10 +1,10 @@
 import { onTestFinished } from 'vitest'
-import { endpointKey } from '../../../src/cluster/node.ts'
-import { asRouteKey } from '../../../src/cluster/route-key.ts'
-import { loadConfig } from '../../../src/config/read/load-config.ts'
-import { PrimaryComponents } from '../../../src/server/node/primary-components.ts'
-import { serverConfig } from '../../../src/server/settings.ts'
-import { formatHostPort, type HostPort } from '../../../src/std/host-port.ts'
+import { endpointKey } from '#core/routing-table/node.ts'
+import { asRouteKey } from '#core/routing-table/route-key.ts'
+import { loadConfig } from '#io/config/read/load-config.ts'
+import { PrimaryComponents } from '#server/node/primary-components.ts'
+import { serverConfig } from '#server/settings.ts'
+import { formatHostPort, type HostPort } from '#std/host-port.ts'
 import { LogWatch } from './log-watch.ts'
 
 /**

@@ -1,5 +1,5 @@
-import { enroll, type Enrollment, type PikoError } from '../../../src/sdk/index.ts'
-import { formatHostPort } from '../../../src/std/host-port.ts'
+import { enroll, type Enrollment, type PikoError } from '#sdk/index.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { ApiClient } from '../admin/api-client.ts'
 import { type ClusterMember, startMember } from './cluster.ts'
 import { eventually } from '../runner/eventually.ts'

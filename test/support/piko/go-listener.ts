@@ -1,11 +1,11 @@
 import { onTestFinished } from 'vitest'
-import { connect } from '../../../src/sdk/connect/connect.ts'
-import { MuxConnection, MuxSharedState } from '../../../src/mux/mux-connection.ts'
-import type { HostPort } from '../../../src/std/host-port.ts'
-import { DEFAULT_SESSION_CONFIG } from '../../../src/yamux/config.ts'
-import { GoAwayCode } from '../../../src/yamux/frame.ts'
-import { YamuxError } from '../../../src/yamux/errors.ts'
-import type { Stream } from '../../../src/yamux/session.ts'
+import { connect } from '#sdk/connect/connect.ts'
+import { MuxConnection, MuxSharedState } from '#io/mux/mux-connection.ts'
+import type { HostPort } from '#std/host-port.ts'
+import { DEFAULT_SESSION_CONFIG } from '#core/yamux/config.ts'
+import { GoAwayCode } from '#core/yamux/frame.ts'
+import { YamuxError } from '#core/yamux/errors.ts'
+import type { Stream } from '#core/yamux/session.ts'
 import { ENDPOINT } from './piko.ts'
 
 const ANSWER = Buffer.from('HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok')

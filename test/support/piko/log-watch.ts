@@ -1,4 +1,4 @@
-import type { LogFields, Logger, LogLevel } from '../../../src/log/logger.ts'
+import type { LogFields, Logger, LogLevel } from '#io/log/logger.ts'
 
 interface Root {
   readonly messages: {

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
-import { Agent } from '../../../src/agent/agent.ts'
+import { Agent } from '#agent/agent.ts'
 import {
   agentConfig,
   agentHttpConfig,
@@ -11,15 +11,15 @@ import {
   fromHttpConfig,
   fromNetworkConfig,
   fromTcpConfig,
-} from '../../../src/agent/settings.ts'
-import { loadConfig } from '../../../src/config/read/load-config.ts'
-import type { StopOptions } from '../../../src/net/loop/serving-drain.ts'
-import { serverConfig } from '../../../src/server/settings.ts'
-import { Server } from '../../../src/server/server.ts'
-import type { ServerAddresses } from '../../../src/server/server.ts'
-import { WorkerPool } from '../../../src/server/workers/worker-pool.ts'
-import type { AgentConfig } from '../../../src/agent/settings.ts'
-import type { HostPort } from '../../../src/std/host-port.ts'
+} from '#agent/settings.ts'
+import { loadConfig } from '#io/config/read/load-config.ts'
+import type { StopOptions } from '#io/net/loop/serving-drain.ts'
+import { serverConfig } from '#server/settings.ts'
+import { Server } from '#server/server.ts'
+import type { ServerAddresses } from '#server/server.ts'
+import { WorkerPool } from '#server/node/workers/worker-pool.ts'
+import type { AgentConfig } from '#agent/settings.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { cleanUp } from '../runner/clean-up.ts'
 import { ENDPOINT } from './endpoint.ts'
 import { HttpService } from '../http/http-service.ts'

@@ -2,8 +2,8 @@ import { generateKeyPairSync, hash } from 'node:crypto'
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { signRelease } from '../../../src/auth/release-signature.ts'
-import { VERSION } from '../../../src/std/version.ts'
+import { signRelease } from '#io/auth/release-signature.ts'
+import { VERSION } from '#std/version.ts'
 import { BUNDLE } from './running-program.ts'
 
 export const makeReleaseKey = () => generateKeyPairSync('ed25519').privateKey

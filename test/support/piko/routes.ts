@@ -1,5 +1,5 @@
 import { onTestFinished } from 'vitest'
-import type { HostPort } from '../../../src/std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { waitForEndpoint, startCluster } from './cluster.ts'
 import type { ClusterMember } from './cluster.ts'
 import { dialPort, startAgent, startServer } from './piko.ts'

@@ -1,6 +1,6 @@
-import type { CommandContext } from '../../../src/cli/command.ts'
-import { run } from '../../../src/cli/run.ts'
-import type { HostPort } from '../../../src/std/host-port.ts'
+import type { CommandContext } from '#cli/command.ts'
+import { run } from '#cli/run.ts'
+import type { HostPort } from '#std/host-port.ts'
 
 /** The exit code and the output of a command. */
 export interface CommandResult {

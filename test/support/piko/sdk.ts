@@ -1,6 +1,6 @@
 import { onTestFinished } from 'vitest'
-import { listen, serve } from '../../../src/sdk/index.ts'
-import type { FetchHandler, ListenOptions, Listener, ServeOptions } from '../../../src/sdk/index.ts'
+import { listen, serve } from '#sdk/index.ts'
+import type { FetchHandler, ListenOptions, Listener, ServeOptions } from '#sdk/index.ts'
 import { ENDPOINT, startServer } from './piko.ts'
 import type { RunningServer } from './piko.ts'
 

@@ -1,8 +1,8 @@
 import { onTestFinished } from 'vitest'
-import { ListenerTunnel } from '../../../src/sdk/tunnels/listener-tunnel.ts'
-import { MuxSharedState } from '../../../src/mux/mux-connection.ts'
-import type { HostPort } from '../../../src/std/host-port.ts'
-import type { Stream } from '../../../src/yamux/session.ts'
+import { ListenerTunnel } from '#sdk/tunnels/listener-tunnel.ts'
+import { MuxSharedState } from '#io/mux/mux-connection.ts'
+import type { HostPort } from '#std/host-port.ts'
+import type { Stream } from '#core/yamux/session.ts'
 
 const ANSWER = Buffer.from('HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok')
 

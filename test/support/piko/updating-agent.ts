@@ -1,6 +1,6 @@
 import { renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { UPDATE_STATUS_VARIABLE } from '../../../src/protocol/updates.ts'
+import { UPDATE_STATUS_VARIABLE } from '#core/protocol/updates.ts'
 import { BUNDLE, RunningProgram } from './running-program.ts'
 import { makeStateDir } from './state-directory.ts'
 

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
-import { seededRandom } from '../../../src/std/prng.ts'
-import type { Random } from '../../../src/std/prng.ts'
+import { seededRandom } from '#std/prng.ts'
+import type { Random } from '#std/prng.ts'
 
 /** The seed of a test run: `PIKO_SEED`, or a fresh one. vitest.config.ts gives it to all files. */
 export const SEED = readSeed(process.env['PIKO_SEED'])

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { freePorts } from '../../../benchmarks/free-ports.ts'
-import { toError } from '../../../src/std/errors.ts'
-import type { HostPort } from '../../../src/std/host-port.ts'
+import { toError } from '#std/errors.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { dial } from '../http/wire.ts'
 
 /** Why the program cannot be used; undefined if it can. */

@@ -3,13 +3,9 @@ import { writeFileSync } from 'node:fs'
 import { connect } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
-import { readDialError } from '../../../src/net/outbound/dial-error.ts'
-import {
-  fetchAccountInfo,
-  fetchEndpointStatus,
-  fetchLoginInfo,
-} from '../../../src/sdk/connect/node-queries.ts'
-import { dial, serve } from '../../../src/sdk/index.ts'
+import { readDialError } from '#io/net/outbound/dial-error.ts'
+import { fetchAccountInfo, fetchEndpointStatus, fetchLoginInfo } from '#sdk/connect/node-queries.ts'
+import { dial, serve } from '#sdk/index.ts'
 import { adminPage, waitForEndpoint } from '../../support/piko/cluster.ts'
 import {
   enrollAt,

@@ -1,7 +1,7 @@
 import { Agent } from 'node:http'
 import { expect, onTestFinished, test } from 'vitest'
 import { WebSocket } from 'ws'
-import { readProxyHeader } from '../../../src/first-bytes/proxy-header.ts'
+import { readProxyHeader } from '#core/first-bytes/proxy-header.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { startNodeProcess } from '../../support/piko/cluster.ts'
 import { startEnrollingNode } from '../../support/piko/enrollment.ts'

@@ -3,9 +3,9 @@ import { createServer } from 'node:http'
 import { connect } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { freePorts } from '../../../benchmarks/free-ports.ts'
-import { dial } from '../../../src/sdk/dial.ts'
-import { listen } from '../../../src/sdk/listen.ts'
-import { IDENTITY_HEADERS } from '../../../src/server/edge/identity-headers.ts'
+import { dial } from '#sdk/dial.ts'
+import { listen } from '#sdk/listen.ts'
+import { IDENTITY_HEADERS } from '#server/ingress/edge/identity-headers.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { waitForEndpoint, startCluster } from '../../support/piko/cluster.ts'
 import { HttpService } from '../../support/http/http-service.ts'
@@ -20,7 +20,7 @@ import {
   startTcpAgent,
 } from '../../support/piko/piko.ts'
 import { startListener } from '../../support/piko/sdk.ts'
-import type { HostPort } from '../../../src/std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 
 /** docs/reference/forwarded-headers.md, held against every way that a request can take. */
 

@@ -6,9 +6,9 @@ import { connect, createServer as createTcpServer, type Socket } from 'node:net'
 import { pathToFileURL } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
-import { formatKeyFingerprint } from '../../../src/auth/key-fingerprint.ts'
-import { hashKey } from '../../../src/auth/verification-key.ts'
-import type { HostPort } from '../../../src/std/host-port.ts'
+import { formatKeyFingerprint } from '#io/auth/key-fingerprint.ts'
+import { hashKey } from '#io/auth/verification-key.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import {
   makeSigningKey,

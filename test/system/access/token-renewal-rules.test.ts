@@ -1,17 +1,14 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { FakeListener } from '../../support/fakes/fake-listener.ts'
-import { RENEWAL_BYTES_MAX } from '../../../src/protocol/token-renewal.ts'
-import { TokenRenewal } from '../../../src/sdk/tunnels/token-renewal.ts'
+import { RENEWAL_BYTES_MAX } from '#core/protocol/token-renewal.ts'
+import { TokenRenewal } from '#sdk/tunnels/token-renewal.ts'
 import { RecordingLogger } from '../../support/piko/recording-logger.ts'
-import { MuxConnection, MuxSharedState } from '../../../src/mux/mux-connection.ts'
-import { ShortMessageReader } from '../../../src/mux/short-message.ts'
-import { CoarseTimer } from '../../../src/net/loop/coarse-timer.ts'
-import { DEFAULT_SESSION_CONFIG } from '../../../src/yamux/config.ts'
-import {
-  getRenewalDelayMs,
-  computeTokenSchedule,
-} from '../../../src/server/tunnels/token-expiry.ts'
-import { TunnelToken } from '../../../src/server/tunnels/tunnel-token.ts'
+import { MuxConnection, MuxSharedState } from '#io/mux/mux-connection.ts'
+import { ShortMessageReader } from '#io/mux/short-message.ts'
+import { CoarseTimer } from '#io/net/loop/coarse-timer.ts'
+import { DEFAULT_SESSION_CONFIG } from '#core/yamux/config.ts'
+import { getRenewalDelayMs, computeTokenSchedule } from '#server/tunnels/token-expiry.ts'
+import { TunnelToken } from '#server/tunnels/tunnel-token.ts'
 
 // An hour of keep-alive would take a second.
 vi.spyOn(CoarseTimer.prototype, 'add').mockReturnValue(() => {})

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { expect, onTestFinished, test } from 'vitest'
-import { dial, type Listener } from '../../../src/sdk/index.ts'
+import { dial, type Listener } from '#sdk/index.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { ENDPOINT } from '../../support/piko/piko.ts'
 import { startListener, startNode } from '../../support/piko/sdk.ts'

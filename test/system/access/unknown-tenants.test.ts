@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { listen } from '../../../src/sdk/index.ts'
-import { formatHostPort } from '../../../src/std/host-port.ts'
+import { listen } from '#sdk/index.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { cleanUp } from '../../support/runner/clean-up.ts'
 import { startMember } from '../../support/piko/cluster.ts'

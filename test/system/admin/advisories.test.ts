@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { expect, test } from 'vitest'
-import { formatHostPort } from '../../../src/std/host-port.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 import { metricOf, startMember, startNodeProcess } from '../../support/piko/cluster.ts'

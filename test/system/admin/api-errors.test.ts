@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { API_ERROR_CODES } from '../../../src/protocol/api-error-codes.ts'
-import { presence } from '../../../src/sdk/admin/index.ts'
+import { API_ERROR_CODES } from '#core/protocol/api-error-codes.ts'
+import { presence } from '#sdk/admin/index.ts'
 import { makeSigningKey, secondsFromNow, signToken } from '../../support/auth/token-keys.ts'
 import { startServer } from '../../support/piko/piko.ts'
 

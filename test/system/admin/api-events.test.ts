@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import type { EventDocument } from '../../../src/server/events/event.ts'
+import type { EventDocument } from '#server/base/events/event.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { startCluster, startMember, type ClusterMember } from '../../support/piko/cluster.ts'
-import { formatHostPort } from '../../../src/std/host-port.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { startAgent, startServer } from '../../support/piko/piko.ts'
 import { eventually } from '../../support/runner/eventually.ts'
 

@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net'
 import { gzipSync } from 'node:zlib'
 import { expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
-import { formatHostPort } from '../../../src/std/host-port.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import {
   type ClusterMember,

@@ -7,8 +7,8 @@ import {
   AGENT_REMOVAL_RECORD,
   CANDIDATE_RECORD,
   removalKey,
-} from '../../../src/server/features/agents/agent-record.ts'
-import { ENROLL_CALL } from '../../../src/server/features/agents/enrollment/registrar.ts'
+} from '#server/features/agents/agent-record.ts'
+import { ENROLL_CALL } from '#server/features/agents/enrollment/registrar.ts'
 import {
   enrollAt,
   makeJoinKey,

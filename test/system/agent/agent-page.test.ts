@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { AgentDocument, PastRequestDocument } from '../../../src/agent/agent-document.ts'
+import type { AgentDocument, PastRequestDocument } from '#agent/agent-document.ts'
 import { post, startInspected } from '../../support/piko/inspected-agent.ts'
 import type { Inspected } from '../../support/piko/inspected-agent.ts'
 import { tryAccess } from '../../support/auth/try-access.ts'

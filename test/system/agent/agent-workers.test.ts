@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { AgentDocument } from '../../../src/agent/agent-document.ts'
+import type { AgentDocument } from '#agent/agent-document.ts'
 import { startHeldService } from '../../support/http/held-service.ts'
 import { openRequest, responseTo, send } from '../../support/http/http-client.ts'
 import { ENDPOINT, startServer } from '../../support/piko/piko.ts'

@@ -1,6 +1,6 @@
 import { text } from 'node:stream/consumers'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { dial } from '../../../src/sdk/index.ts'
+import { dial } from '#sdk/index.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { dial } from '../../../src/sdk/index.ts'
+import { dial } from '#sdk/index.ts'
 import { ENDPOINT, settingsFile, startServer } from '../../support/piko/piko.ts'
 import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
 

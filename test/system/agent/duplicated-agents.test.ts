@@ -2,7 +2,7 @@ import { createPrivateKey, createPublicKey, sign } from 'node:crypto'
 import { cpSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { buildSignedMessage } from '../../../src/protocol/enrollment.ts'
+import { buildSignedMessage } from '#core/protocol/enrollment.ts'
 import {
   enrollAt,
   makeJoinKey,

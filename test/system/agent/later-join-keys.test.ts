@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { AGENT_RECORD } from '../../../src/server/features/agents/agent-record.ts'
+import { AGENT_RECORD } from '#server/features/agents/agent-record.ts'
 import {
   enrollAt,
   makeJoinKey,

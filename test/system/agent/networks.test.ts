@@ -6,7 +6,7 @@ import { pipeline } from 'node:stream'
 import { buffer, text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { WebSocketServer } from 'ws'
-import { dial, forwardPort } from '../../../src/sdk/index.ts'
+import { dial, forwardPort } from '#sdk/index.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import {
   adminPage,

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { formatHostPort } from '../../../src/std/host-port.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { startCluster, startNodeProcess, type ClusterMember } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'
 import { ENDPOINT, startServer, type RunningServer } from '../../support/piko/piko.ts'

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { listen } from '../../../src/sdk/index.ts'
+import { listen } from '#sdk/index.ts'
 import { startCliLogin } from '../../support/auth/cli-login.ts'
 import { eventually } from '../../support/runner/eventually.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { freePorts } from '../../../benchmarks/free-ports.ts'
-import { loadAllCommands } from '../../../src/cli/commands.ts'
+import { loadAllCommands } from '#cli/commands.ts'
 import {
   enrollAt,
   outcomeOf,

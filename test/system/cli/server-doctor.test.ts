@@ -8,7 +8,7 @@ import { freeAddress, startNodeProcess } from '../../support/piko/cluster.ts'
 import { startServer, type RunningServer } from '../../support/piko/piko.ts'
 import { makeStateDir } from '../../support/piko/state-directory.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
-import { formatHostPort } from '../../../src/std/host-port.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { runPiko } from '../../support/piko/run-piko.ts'
 
 /** Runs `piko server doctor`; resolves with the exit code, and the checks that are not ok. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { parse } from 'yaml'
-import { formatHostPort } from '../../../src/std/host-port.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { startNodeProcess } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'
 import { runPiko } from '../../support/piko/run-piko.ts'

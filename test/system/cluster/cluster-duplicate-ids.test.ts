@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { formatHostPort } from '../../../src/std/host-port.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import {
   waitForEndpoint,
   startCluster,

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { expect, test } from 'vitest'
-import { formatHostPort, type HostPort } from '../../../src/std/host-port.ts'
+import { formatHostPort, type HostPort } from '#std/host-port.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { adminPage, freeAddress, metricOf, startMember } from '../../support/piko/cluster.ts'
 import { cleanUp } from '../../support/runner/clean-up.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { formatHostPort } from '../../../src/std/host-port.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { startMember } from '../../support/piko/cluster.ts'
 import { eventually } from '../../support/runner/eventually.ts'
 import { startTcpAgent } from '../../support/piko/piko.ts'

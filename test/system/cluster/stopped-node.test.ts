@@ -1,9 +1,9 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
-import { loadConfig } from '../../../src/config/read/load-config.ts'
-import { Server } from '../../../src/server/server.ts'
-import { serverConfig } from '../../../src/server/settings.ts'
+import { loadConfig } from '#io/config/read/load-config.ts'
+import { Server } from '#server/server.ts'
+import { serverConfig } from '#server/settings.ts'
 import { LogWatch } from '../../support/piko/log-watch.ts'
 
 /** Runs a node until it has stopped. Every part of it refers to the log that this returns. */

@@ -7,7 +7,7 @@ import { NtlmService, ntlmMessage } from '../../support/auth/ntlm-service.ts'
 import { dialPort, ENDPOINT, startAgent, startServer } from '../../support/piko/piko.ts'
 import type { Wire } from '../../support/http/wire.ts'
 import { lineValue } from '../../support/http/wire.ts'
-import type { HostPort } from '../../../src/std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 
 /** Only in HTTP/1: the life of a connection that has a login, NTLM's or Negotiate's. */
 

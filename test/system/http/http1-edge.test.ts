@@ -8,7 +8,7 @@ import type { Wire } from '../../support/http/wire.ts'
 
 /**
  * Only in HTTP/1: the syntax of requests, and the bytes that the edge refuses. The spellings of an
- * ambiguous framing are in src/http1/smuggling.test.ts, and one of each kind is sent to a node
+ * ambiguous framing are in src/core/http1/smuggling.test.ts, and one of each kind is sent to a node
  * by http-refusals.test.ts.
  */
 

@@ -10,7 +10,7 @@ import {
 } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import type { HostPort } from '../../../src/std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { type ClusterMember, waitForEndpoint, startCluster } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'
 import { frames } from '../../support/http2/http2-frames.ts'

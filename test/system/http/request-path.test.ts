@@ -14,7 +14,7 @@ const REQUESTS = 20
 const ROUNDS = 20
 
 /** On a busy machine the timer of gossip runs as often; no other timer does. */
-const NOT_OF_REQUESTS = /^src\/(main\.ts|gossip\/|server\/membership\/)/
+const NOT_OF_REQUESTS = /^src\/(main\.ts|core\/gossip\/|server\/cluster\/membership\/)/
 
 /** At each SIGUSR2, prints where the functions begin that ran once a request since the last one. */
 const REPORTER = `{

@@ -1,5 +1,5 @@
 import { onTestFinished, expect, test } from 'vitest'
-import { dial as dialEndpoint, listen } from '../../../src/sdk/index.ts'
+import { dial as dialEndpoint, listen } from '#sdk/index.ts'
 import { waitForEndpoint, startCluster } from '../../support/piko/cluster.ts'
 import type { ClusterMember } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { ServerAddresses } from '../../../src/server/server.ts'
+import type { ServerAddresses } from '#server/server.ts'
 import { dialPort, startAgent, startServer } from '../../support/piko/piko.ts'
 import { startForward } from '../../support/piko/tcp.ts'
 import { runPiko } from '../../support/piko/run-piko.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { endpoints, events, presence } from '../../../src/sdk/admin/index.ts'
+import { endpoints, events, presence } from '#sdk/admin/index.ts'
 import { startBalancer, startCluster, type ClusterMember } from '../../support/piko/cluster.ts'
 import { ENDPOINT, startAgent, startAgentOf, startServer } from '../../support/piko/piko.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { expect, test } from 'vitest'
-import type { Listener } from '../../../src/sdk/index.ts'
+import type { Listener } from '#sdk/index.ts'
 import type { ClusterMember } from '../../support/piko/cluster.ts'
 import { startBalancer, startCluster } from '../../support/piko/cluster.ts'
 import { startServer } from '../../support/piko/piko.ts'

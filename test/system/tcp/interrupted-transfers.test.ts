@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { connect as connectTls } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
-import { detectResets } from '../../../src/net/socket/detect-resets.ts'
+import { detectResets } from '#io/net/socket/detect-resets.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { TestCa } from '../../support/tls/certificates.ts'
 import { dialPort, ENDPOINT, startAgent, startServer } from '../../support/piko/piko.ts'

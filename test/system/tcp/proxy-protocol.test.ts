@@ -6,7 +6,7 @@ import {
   encodeProxyHeader,
   readProxyHeader,
   UNKNOWN_CLIENT_HEADER,
-} from '../../../src/first-bytes/proxy-header.ts'
+} from '#core/first-bytes/proxy-header.ts'
 import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
 import { waitForEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'

@@ -3,13 +3,13 @@ import { once } from 'node:events'
 import { connect as connectTcp, createServer } from 'node:net'
 import { connect } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
-import { loadConfig } from '../../../src/config/read/load-config.ts'
+import { loadConfig } from '#io/config/read/load-config.ts'
 import {
   CERTIFICATE_RECORD,
   CHALLENGE_RECORD,
   getChallengeRecordKey,
-} from '../../../src/server/features/acme/records.ts'
-import { serverConfig } from '../../../src/server/settings.ts'
+} from '#server/features/acme/records.ts'
+import { serverConfig } from '#server/settings.ts'
 import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
 import { eventually } from '../../support/runner/eventually.ts'
 import { send } from '../../support/http/http-client.ts'

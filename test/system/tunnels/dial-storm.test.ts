@@ -1,9 +1,9 @@
 import { once } from 'node:events'
 import { createServer, type IncomingMessage } from 'node:http'
 import { expect, onTestFinished, test } from 'vitest'
-import { listen } from '../../../src/sdk/index.ts'
-import { CONCURRENT_DIALS_MAX } from '../../../src/sdk/tunnels/dial-queue.ts'
-import { acceptWebSocket } from '../../../src/websocket/accept.ts'
+import { listen } from '#sdk/index.ts'
+import { CONCURRENT_DIALS_MAX } from '#sdk/tunnels/dial-queue.ts'
+import { acceptWebSocket } from '#io/websocket/accept.ts'
 
 /** How the listeners of one program dial. The campaign `storm` does it with 30,000 tunnels. */
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import type { Stream } from '../../../src/yamux/session.ts'
+import type { Stream } from '#core/yamux/session.ts'
 import {
   waitForEndpoint,
   metricOf,

@@ -2,7 +2,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import { connect, createServer as createTcpServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import type { HostPort } from '../../../src/std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 import { lineValue } from '../../support/http/wire.ts'
 import { HttpService } from '../../support/http/http-service.ts'
 import {

@@ -1,5 +1,5 @@
-import { ACCESS_LEVELS } from '../../access/exposure.ts'
-import { ACCESS_METHOD_NAMES } from '../../access/rules/settings.ts'
+import { ACCESS_LEVELS } from '../../ingress/access/exposure.ts'
+import { ACCESS_METHOD_NAMES } from '../../ingress/access/rules/settings.ts'
 import { flag, list, object, stringEnum } from './schema.ts'
 
 export const accessSummarySchema = object(

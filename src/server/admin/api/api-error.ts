@@ -1,10 +1,10 @@
-import type { ClusterTable } from '../../../cluster/cluster-table.ts'
-import type { LocalReply } from '../../../net/http/local-reply.ts'
-import { API_ERROR_CODES, type ApiErrorCode } from '../../../protocol/api-error-codes.ts'
-import { identifyError } from '../../../protocol/error-strings.ts'
-import type { NodeFeature } from '../../../protocol/features.ts'
-import { type RecordErrorCode, RecordError } from '../../records/store/record-set.ts'
-import { NodeCallError } from '../../rpc/node-calls.ts'
+import type { ClusterTable } from '#core/routing-table/cluster-table.ts'
+import type { LocalReply } from '#io/net/http/local-reply.ts'
+import { API_ERROR_CODES, type ApiErrorCode } from '#core/protocol/api-error-codes.ts'
+import { identifyError } from '#core/protocol/error-strings.ts'
+import type { NodeFeature } from '#core/protocol/features.ts'
+import { type RecordErrorCode, RecordError } from '../../state/records/store/record-set.ts'
+import { NodeCallError } from '../../cluster/rpc/node-calls.ts'
 
 /** An operation's error result. Programs act on `code`, and people read `message`. */
 export class ApiError {

@@ -1,18 +1,18 @@
 import { PassThrough } from 'node:stream'
-import type { Identity } from '../../../auth/port-gate.ts'
-import type { Logger } from '../../../log/logger.ts'
-import type { LocalRequest, Reply } from '../../../net/edge/local-request.ts'
-import { ERROR_REPLIES, jsonReply } from '../../../net/http/local-reply.ts'
+import type { Identity } from '#io/auth/port-gate.ts'
+import type { Logger } from '#io/log/logger.ts'
+import type { LocalRequest, Reply } from '#io/net/edge/local-request.ts'
+import { ERROR_REPLIES, jsonReply } from '#io/net/http/local-reply.ts'
 import {
   isLocalRequest,
   isCrossOriginRequest,
   type OriginRequest,
-} from '../../../net/http/request-origin.ts'
-import { peerAddress } from '../../../net/socket/peer-address.ts'
-import { describeError } from '../../../std/errors.ts'
-import { tryParseJson } from '../../../std/shape.ts'
-import type { EventBus } from '../../events/event-bus.ts'
-import type { WriteTracker } from '../../records/store/write-tracker.ts'
+} from '#io/net/http/request-origin.ts'
+import { peerAddress } from '#io/net/socket/peer-address.ts'
+import { describeError } from '#std/errors.ts'
+import { tryParseJson } from '#std/shape.ts'
+import type { EventBus } from '../../base/events/event-bus.ts'
+import type { WriteTracker } from '../../state/records/store/write-tracker.ts'
 import { API_PREFIX, ApiRoutes, type RouteMatch } from './api-routes.ts'
 import { toAuditChanges } from './audit-changes.ts'
 import { audit } from './audit.ts'

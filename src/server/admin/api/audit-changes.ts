@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util'
-import type { AuditChange, AuditChanges } from '../../events/admin-action.ts'
-import type { RecordWrite } from '../../records/store/write-tracker.ts'
-import { displayName } from '../../tenants/route-key.ts'
-import { truncate } from '../../../std/truncate.ts'
+import type { AuditChange, AuditChanges } from '../../base/events/admin-action.ts'
+import type { RecordWrite } from '../../state/records/store/write-tracker.ts'
+import { displayName } from '../../base/tenants/route-key.ts'
+import { truncate } from '#std/truncate.ts'
 
 /** The size limit of one action's changes as JSON. Every node keeps thousands of events. */
 const CHANGES_BYTES_MAX = 4_096

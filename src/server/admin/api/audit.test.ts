@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { EventBus } from '../../events/event-bus.ts'
+import { EventBus } from '../../base/events/event-bus.ts'
 import { audit } from './audit.ts'
 import { ApiError } from './api-error.ts'
 

@@ -1,13 +1,13 @@
-import type { Identity } from '../../../auth/port-gate.ts'
-import type { Logger } from '../../../log/logger.ts'
-import type { EventBus } from '../../events/event-bus.ts'
-import type { RecordWrite } from '../../records/store/write-tracker.ts'
+import type { Identity } from '#io/auth/port-gate.ts'
+import type { Logger } from '#io/log/logger.ts'
+import type { EventBus } from '../../base/events/event-bus.ts'
+import type { RecordWrite } from '../../state/records/store/write-tracker.ts'
 import type { RouteMatch } from './api-routes.ts'
 import { toAuditChanges } from './audit-changes.ts'
 import type { ApiError } from './api-error.ts'
 import type { ApiRequest } from './operation.ts'
-import { displayName } from '../../tenants/route-key.ts'
-import { truncate } from '../../../std/truncate.ts'
+import { displayName } from '../../base/tenants/route-key.ts'
+import { truncate } from '#std/truncate.ts'
 
 const EVENT_FIELD_LENGTH_MAX = 256
 

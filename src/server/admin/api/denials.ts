@@ -1,6 +1,6 @@
-import { DENIALS, type RefusalReason } from '../../../auth/denial.ts'
-import type { LocalReply } from '../../../net/http/local-reply.ts'
-import type { ApiErrorCode } from '../../../protocol/api-error-codes.ts'
+import { DENIALS, type RefusalReason } from '#io/auth/denial.ts'
+import type { LocalReply } from '#io/net/http/local-reply.ts'
+import type { ApiErrorCode } from '#core/protocol/api-error-codes.ts'
 import { ApiError } from './api-error.ts'
 
 const NEW_TOKEN_HINT = 'create one with "piko token create --key-file <admin key> --admin <access>"'

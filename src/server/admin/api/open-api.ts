@@ -1,4 +1,4 @@
-import { API_ERROR_CODES } from '../../../protocol/api-error-codes.ts'
+import { API_ERROR_CODES } from '#core/protocol/api-error-codes.ts'
 import { API_PREFIX } from './api-routes.ts'
 import type { Scope, DescribedOperation } from './operation.ts'
 import { object, stringEnum, text, type JsonSchema, type PropertySchemas } from './schema.ts'

@@ -1,5 +1,5 @@
-import { validateEndpointId } from '../../../net/endpoint-id.ts'
-import type { TenantDirectory } from '../../tenants/tenant-directory.ts'
+import { validateEndpointId } from '#io/net/endpoint-id.ts'
+import type { TenantDirectory } from '../../base/tenants/tenant-directory.ts'
 import { ApiError } from './api-error.ts'
 import { flag, integer, list, mayBeEmpty, object, optional, text } from './schema.ts'
 

@@ -1,6 +1,6 @@
-import { type AdminResource, hasAdminScope } from '../../../auth/admin-scopes.ts'
-import type { Grant } from '../../../auth/grant.ts'
-import type { TenantDirectory } from '../../tenants/tenant-directory.ts'
+import { type AdminResource, hasAdminScope } from '#io/auth/admin-scopes.ts'
+import type { Grant } from '#io/auth/grant.ts'
+import type { TenantDirectory } from '../../base/tenants/tenant-directory.ts'
 import { ApiError } from './api-error.ts'
 
 /** Declares which scoped admin tokens may use an operation or route. */

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { withFileVariant, path } from '../../../config/schema/file-fields.ts'
-import { bytes, duration, flag } from '../../../config/schema/number-fields.ts'
-import { list, section } from '../../../config/schema/section.ts'
-import { choice, text } from '../../../config/schema/text-fields.ts'
+import { withFileVariant, path } from '#io/config/schema/file-fields.ts'
+import { bytes, duration, flag } from '#io/config/schema/number-fields.ts'
+import { list, section } from '#io/config/schema/section.ts'
+import { choice, text } from '#io/config/schema/text-fields.ts'
 import { buildObjectSchema } from './schema.ts'
 import { settingsToSchemas } from './settings-schemas.ts'
 

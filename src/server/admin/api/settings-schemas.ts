@@ -1,11 +1,6 @@
-import type { Field } from '../../../config/schema/field.ts'
-import type { YamlName } from '../../../config/schema/names.ts'
-import {
-  getChildren,
-  type ConfigOf,
-  type Section,
-  type Shape,
-} from '../../../config/schema/section.ts'
+import type { Field } from '#io/config/schema/field.ts'
+import type { YamlName } from '#io/config/schema/names.ts'
+import { getChildren, type ConfigOf, type Section, type Shape } from '#io/config/schema/section.ts'
 import {
   type InputSchema,
   mayBeEmpty,

@@ -1,6 +1,6 @@
-import { BoundedMap } from '../../../std/bounded-map.ts'
-import { DAY_MS } from '../../../std/duration.ts'
-import { bucketDebtMs, chargeBucket } from '../../../std/token-bucket.ts'
+import { BoundedMap } from '#std/bounded-map.ts'
+import { DAY_MS } from '#std/duration.ts'
+import { bucketDebtMs, chargeBucket } from '#std/token-bucket.ts'
 import { ApiError } from './api-error.ts'
 
 /** Keeps one tenant from taking all of the slots for viewers of live requests. */

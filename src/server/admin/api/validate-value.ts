@@ -1,5 +1,5 @@
 import { ApiError } from './api-error.ts'
-import { parseTime, TIME_FORMAT_HINT } from '../../../net/parse-time.ts'
+import { parseTime, TIME_FORMAT_HINT } from '#io/net/parse-time.ts'
 import type { JsonSchema } from './schema.ts'
 
 /**

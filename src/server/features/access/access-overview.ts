@@ -1,9 +1,9 @@
-import type { RouteKey } from '../../../cluster/route-key.ts'
-import { findExposure, type Opening, withFallback } from '../../access/exposure.ts'
-import { NodeExposure } from '../../access/node-exposure.ts'
-import type { AccessRule } from '../../access/rules/settings.ts'
-import { paginate, type SortKey } from '../../rpc/page.ts'
-import { displayName, splitRouteKey } from '../../tenants/route-key.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import { findExposure, type Opening, withFallback } from '../../ingress/access/exposure.ts'
+import { NodeExposure } from '../../ingress/access/node-exposure.ts'
+import type { AccessRule } from '../../ingress/access/rules/settings.ts'
+import { paginate, type SortKey } from '../../cluster/rpc/page.ts'
+import { displayName, splitRouteKey } from '../../base/tenants/route-key.ts'
 import { describeCallers, describeOpenings } from './exposure-text.ts'
 import {
   type AccessOverviewDocument,

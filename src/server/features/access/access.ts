@@ -1,12 +1,14 @@
-import { RuleProblems } from '../../access/rules/rule-problems.ts'
-import type { ProblemSource } from '../../problems/problem-list.ts'
+import { RuleProblems } from '../../ingress/access/rules/rule-problems.ts'
+import type { ProblemSource } from '../../base/problems/problem-list.ts'
 import { defineFeature } from '../feature.ts'
 import { OVERVIEW_OPERATIONS, type OverviewContext } from './overview-operations.ts'
 import { RuleMatches } from './rule-matches.ts'
 import { RULE_OPERATIONS, type RuleContext } from './rule-operations.ts'
 import { RuleRecords } from './rule-records.ts'
 
-/** The admin API to list, explain and manage the access rules that `server/access` enforces. */
+/**
+ * The admin API to list, explain and manage the access rules that `server/ingress/access` enforces.
+ */
 export const access = defineFeature<OverviewContext>({
   operations: [...RULE_OPERATIONS, ...OVERVIEW_OPERATIONS],
   build: (node, primary) => {

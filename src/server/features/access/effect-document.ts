@@ -1,15 +1,15 @@
-import { isAuthEnabled } from '../../../auth/settings.ts'
-import { readUsersFile } from '../../../auth/users-file.ts'
-import { maskUrl } from '../../../std/mask-url.ts'
+import { isAuthEnabled } from '#io/auth/settings.ts'
+import { readUsersFile } from '#io/auth/users-file.ts'
+import { maskUrl } from '#std/mask-url.ts'
 import {
   checkUsersFile,
   type RuleEnvironment,
   type RuleIdLookup,
   RuleProblems,
-} from '../../access/rules/rule-problems.ts'
-import { buildFallbackRule, isStricter } from '../../access/rules/rule-strictness.ts'
-import { formatRuleName } from '../../access/rules/rule-warnings.ts'
-import { type AccessRule, toRuleSettings } from '../../access/rules/settings.ts'
+} from '../../ingress/access/rules/rule-problems.ts'
+import { buildFallbackRule, isStricter } from '../../ingress/access/rules/rule-strictness.ts'
+import { formatRuleName } from '../../ingress/access/rules/rule-warnings.ts'
+import { type AccessRule, toRuleSettings } from '../../ingress/access/rules/settings.ts'
 import {
   flag,
   type InferValue,
@@ -20,7 +20,7 @@ import {
   stringEnum,
   text,
 } from '../../admin/api/schema.ts'
-import type { ProblemDetails } from '../../problems/problem-list.ts'
+import type { ProblemDetails } from '../../base/problems/problem-list.ts'
 import type { ListedPort } from '../../proxy/tcp-ports.ts'
 import { describeAllowed } from './explanation.ts'
 import { computeRuleEffect, type RuleWrite } from './rule-effect.ts'

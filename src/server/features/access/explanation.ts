@@ -1,10 +1,10 @@
-import { endpointFromHost } from '../../edge/edge-request.ts'
-import type { AccessRule, AccessMethodName } from '../../access/rules/settings.ts'
-import { parseClaimConditions } from '../../access/rules/claim-conditions.ts'
-import { SELECTION_REASONS, selectRules } from '../../access/rules/rule-selection.ts'
-import { findPublicSameOriginEndpoint } from '../../access/public-neighbour.ts'
-import { matchHostPath } from '../../hosts/host-paths.ts'
-import { isAuthEnabled } from '../../../auth/settings.ts'
+import { endpointFromHost } from '../../ingress/edge/edge-request.ts'
+import type { AccessRule, AccessMethodName } from '../../ingress/access/rules/settings.ts'
+import { parseClaimConditions } from '../../ingress/access/rules/claim-conditions.ts'
+import { SELECTION_REASONS, selectRules } from '../../ingress/access/rules/rule-selection.ts'
+import { findPublicSameOriginEndpoint } from '../../ingress/access/public-neighbour.ts'
+import { matchHostPath } from '../../ingress/hosts/host-paths.ts'
+import { isAuthEnabled } from '#io/auth/settings.ts'
 import type { NodeServices } from '../feature.ts'
 
 /** A hypothetical request for which an operator wants to know which access rules apply. */

@@ -1,4 +1,4 @@
-import { OPENING_KINDS } from '../../access/exposure.ts'
+import { OPENING_KINDS } from '../../ingress/access/exposure.ts'
 import { accessSummarySchema } from '../../admin/api/access-summary-schema.ts'
 import {
   flag,

@@ -1,4 +1,4 @@
-import { NodeExposure } from '../../access/node-exposure.ts'
+import { NodeExposure } from '../../ingress/access/node-exposure.ts'
 import { operation } from '../../admin/api/operation.ts'
 import {
   ENDPOINT_PARAMETERS,

@@ -1,4 +1,4 @@
-import { maskUrl } from '../../../std/mask-url.ts'
+import { maskUrl } from '#std/mask-url.ts'
 import {
   integer,
   list,
@@ -17,7 +17,7 @@ import {
   accessRuleSection,
   ACCESS_METHOD_NAMES,
   toRuleSettings,
-} from '../../access/rules/settings.ts'
+} from '../../ingress/access/rules/settings.ts'
 import { describeAllowed } from './explanation.ts'
 
 /**

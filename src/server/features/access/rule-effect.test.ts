@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { AccessRules } from '../../access/rules/access-rules.ts'
-import { buildFallbackRule, isStricter } from '../../access/rules/rule-strictness.ts'
-import { toRouteKey } from '../../tenants/route-key.ts'
+import { AccessRules } from '../../ingress/access/rules/access-rules.ts'
+import { buildFallbackRule, isStricter } from '../../ingress/access/rules/rule-strictness.ts'
+import { toRouteKey } from '../../base/tenants/route-key.ts'
 import { computeRuleEffect } from './rule-effect.ts'
 
 const FALLBACK = buildFallbackRule(true)

@@ -1,7 +1,11 @@
-import { CoverageIndex } from '../../access/rules/coverage-index.ts'
-import { getRequestSets, intersect, type RequestSet } from '../../access/rules/rule-coverage.ts'
-import { isStricter } from '../../access/rules/rule-strictness.ts'
-import type { AccessRule } from '../../access/rules/settings.ts'
+import { CoverageIndex } from '../../ingress/access/rules/coverage-index.ts'
+import {
+  getRequestSets,
+  intersect,
+  type RequestSet,
+} from '../../ingress/access/rules/rule-coverage.ts'
+import { isStricter } from '../../ingress/access/rules/rule-strictness.ts'
+import type { AccessRule } from '../../ingress/access/rules/settings.ts'
 
 /** The creation, replacement or deletion of one rule. */
 export interface RuleWrite {

@@ -1,7 +1,7 @@
-import { describeAmbiguousRange } from '../../../net/limits/ambiguous-ranges.ts'
-import { coversPattern } from '../../balancing/endpoint-pattern.ts'
-import type { AccessRule } from '../../access/rules/settings.ts'
-import type { HostRule } from '../../hosts/host-settings.ts'
+import { describeAmbiguousRange } from '#io/net/limits/ambiguous-ranges.ts'
+import { coversPattern } from '../../ingress/balancing/endpoint-pattern.ts'
+import type { AccessRule } from '../../ingress/access/rules/settings.ts'
+import type { HostRule } from '../../ingress/hosts/host-settings.ts'
 
 export interface RuleHint {
   readonly code: string

@@ -1,10 +1,10 @@
 import { setImmediate } from 'node:timers/promises'
-import type { RouteKey } from '../../../cluster/route-key.ts'
-import { dropShadowedPaths } from '../../access/exposure.ts'
-import { CoverageIndex } from '../../access/rules/coverage-index.ts'
-import type { AccessRule } from '../../access/rules/settings.ts'
-import { AccessRules } from '../../access/rules/access-rules.ts'
-import { splitRouteKey, toRouteKey } from '../../tenants/route-key.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import { dropShadowedPaths } from '../../ingress/access/exposure.ts'
+import { CoverageIndex } from '../../ingress/access/rules/coverage-index.ts'
+import type { AccessRule } from '../../ingress/access/rules/settings.ts'
+import { AccessRules } from '../../ingress/access/rules/access-rules.ts'
+import { splitRouteKey, toRouteKey } from '../../base/tenants/route-key.ts'
 import type { NodeServices } from '../feature.ts'
 
 /** How long matching may occupy the event loop at a time. */

@@ -1,4 +1,4 @@
-import { isAuthEnabled } from '../../../auth/settings.ts'
+import { isAuthEnabled } from '#io/auth/settings.ts'
 import { WRITE_RESULT_PROPERTIES } from '../../admin/api/property-schemas.ts'
 import { ApiError } from '../../admin/api/api-error.ts'
 import { operation } from '../../admin/api/operation.ts'
@@ -14,9 +14,9 @@ import {
   type InferValue,
 } from '../../admin/api/schema.ts'
 import { checkTenantQuota, canAccessTenant } from '../../admin/api/scoped-access.ts'
-import type { AccessRule, AccessMethodName } from '../../access/rules/settings.ts'
-import { CoverageIndex } from '../../access/rules/coverage-index.ts'
-import type { RuleEnvironment } from '../../access/rules/rule-problems.ts'
+import type { AccessRule, AccessMethodName } from '../../ingress/access/rules/settings.ts'
+import { CoverageIndex } from '../../ingress/access/rules/coverage-index.ts'
+import type { RuleEnvironment } from '../../ingress/access/rules/rule-problems.ts'
 import type { NodeServices } from '../feature.ts'
 import { type EffectDocument, effectSchema, toEffectDocument } from './effect-document.ts'
 import { explain } from './explanation.ts'

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { DeletedTenants } from '../../tenants/deleted-tenants.ts'
-import { RecordingLogger } from '../../../../test/support/piko/recording-logger.ts'
-import { AccessRules } from '../../access/rules/access-rules.ts'
-import { toRouteKey } from '../../tenants/route-key.ts'
+import { DeletedTenants } from '../../base/tenants/deleted-tenants.ts'
+import { RecordingLogger } from '#test/support/piko/recording-logger.ts'
+import { AccessRules } from '../../ingress/access/rules/access-rules.ts'
+import { toRouteKey } from '../../base/tenants/route-key.ts'
 import { RuleRecords } from './rule-records.ts'
 
 const NAMES = ['wiki', 'www', 'shop', 'wiki, www', 'acme/wiki', 'acme/shop', 'globex/wiki']

@@ -1,15 +1,19 @@
-import { ConfigError } from '../../../config/diagnostics/diagnostic.ts'
-import { loadValue } from '../../../config/read/load-config.ts'
-import { ambiguousRangeWarnings } from '../../../net/limits/ambiguous-ranges.ts'
-import { oncePerMicrotask } from '../../../net/loop/once-per-microtask.ts'
-import { validatePathPrefix } from '../../../http/request-path.ts'
-import { toInheritedRule } from '../../access/rules/inherited-rules.ts'
-import { getRequestSets, intersectPatterns } from '../../access/rules/rule-coverage.ts'
-import { URL_WITH_HOST } from '../../access/rules/rule-patterns.ts'
-import { endpointFromHost } from '../../edge/edge-request.ts'
-import { type AccessRule, accessRuleSection, type RuleScope } from '../../access/rules/settings.ts'
-import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
-import { shapeValidator } from '../../../std/shape.ts'
+import { ConfigError } from '#io/config/diagnostics/diagnostic.ts'
+import { loadValue } from '#io/config/read/load-config.ts'
+import { ambiguousRangeWarnings } from '#io/net/limits/ambiguous-ranges.ts'
+import { oncePerMicrotask } from '#io/net/loop/once-per-microtask.ts'
+import { validatePathPrefix } from '#core/http/request-path.ts'
+import { toInheritedRule } from '../../ingress/access/rules/inherited-rules.ts'
+import { getRequestSets, intersectPatterns } from '../../ingress/access/rules/rule-coverage.ts'
+import { URL_WITH_HOST } from '../../ingress/access/rules/rule-patterns.ts'
+import { endpointFromHost } from '../../ingress/edge/edge-request.ts'
+import {
+  type AccessRule,
+  accessRuleSection,
+  type RuleScope,
+} from '../../ingress/access/rules/settings.ts'
+import { defineRecordKind, recordHandler } from '../../state/records/record-kind.ts'
+import { shapeValidator } from '#std/shape.ts'
 import type { NodeServices } from '../feature.ts'
 import type { RuleWrite } from './rule-effect.ts'
 

@@ -1,5 +1,5 @@
-import { shapeValidator } from '../../../std/shape.ts'
-import { defineCall, parseNoBody } from '../../rpc/call.ts'
+import { shapeValidator } from '#std/shape.ts'
+import { defineCall, parseNoBody } from '../../cluster/rpc/call.ts'
 
 /**
  * RPC that checks whether an ACME challenge response has been replicated to every process of a

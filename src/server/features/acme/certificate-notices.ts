@@ -1,11 +1,11 @@
-import type { RouteKey } from '../../../cluster/route-key.ts'
-import { memoizeByCost } from '../../../net/loop/memoize-by-cost.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import { memoizeByCost } from '#io/net/loop/memoize-by-cost.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
 import type {
   CertificateState,
   ListenerWithHosts,
   HostWithoutCertificate,
-} from '../../certificates/port-tls.ts'
+} from '../../ingress/certificates/port-tls.ts'
 import type { ServerConfig } from '../../settings.ts'
 import { isTcpOnly } from '../../tunnels/tcp-endpoint-advertiser.ts'
 import type { Tunnel } from '../../tunnels/tunnel.ts'

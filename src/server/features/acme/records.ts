@@ -1,6 +1,6 @@
-import { shapeValidator } from '../../../std/shape.ts'
-import { sha256 } from '../../records/store/record.ts'
-import { defineRecordKind, type RecordKind } from '../../records/record-kind.ts'
+import { shapeValidator } from '#std/shape.ts'
+import { sha256 } from '../../state/records/store/record.ts'
+import { defineRecordKind, type RecordKind } from '../../state/records/record-kind.ts'
 import type { ChallengeType } from './settings.ts'
 
 /** The maximum number of host names for which a cluster holds certificates. */

@@ -1,12 +1,12 @@
 import { accessSync, constants, statSync } from 'node:fs'
-import { withFileVariant, path } from '../../../config/schema/file-fields.ts'
-import { duration, integer } from '../../../config/schema/number-fields.ts'
-import { list, section, type ConfigOf, type Diagnostic } from '../../../config/schema/section.ts'
-import { address, choice, secret, text, url } from '../../../config/schema/text-fields.ts'
-import { checkCaFile } from '../../../net/tls/settings.ts'
-import { normalizeHost } from '../../../std/host-name.ts'
+import { withFileVariant, path } from '#io/config/schema/file-fields.ts'
+import { duration, integer } from '#io/config/schema/number-fields.ts'
+import { list, section, type ConfigOf, type Diagnostic } from '#io/config/schema/section.ts'
+import { address, choice, secret, text, url } from '#io/config/schema/text-fields.ts'
+import { checkCaFile } from '#io/net/tls/settings.ts'
+import { normalizeHost } from '#std/host-name.ts'
 import type { Delegation } from './name-server/challenge-zones.ts'
-import { errorCode } from '../../../std/errors.ts'
+import { errorCode } from '#std/errors.ts'
 
 const CHALLENGE_TYPES = ['dns-01', 'tls-alpn-01', 'http-01'] as const
 

@@ -1,8 +1,12 @@
 import { createHash } from 'node:crypto'
-import type { Grant } from '../../../auth/grant.ts'
-import { shapeValidator } from '../../../std/shape.ts'
-import { defineRecordKind, type RecordHandler, recordHandler } from '../../records/record-kind.ts'
-import type { RecordStore } from '../../records/record-store.ts'
+import type { Grant } from '#io/auth/grant.ts'
+import { shapeValidator } from '#std/shape.ts'
+import {
+  defineRecordKind,
+  type RecordHandler,
+  recordHandler,
+} from '../../state/records/record-kind.ts'
+import type { RecordStore } from '../../state/records/record-store.ts'
 
 /**
  * The states of an enrolled agent. `remove` revokes the agent's access but keeps its record.

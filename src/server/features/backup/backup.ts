@@ -1,8 +1,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { ApiError } from '../../admin/api/api-error.ts'
-import { RECORD_BYTES_MAX } from '../../records/store/record-set.ts'
-import { formatRecordId, type SharedRecord } from '../../records/store/record.ts'
-import { encryptRecords } from '../../records/store/sealed-records.ts'
+import { RECORD_BYTES_MAX } from '../../state/records/store/record-set.ts'
+import { formatRecordId, type SharedRecord } from '../../state/records/store/record.ts'
+import { encryptRecords } from '../../state/records/store/sealed-records.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
 import {
   BACKUP_OPERATIONS,

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { formatRecordId } from '../../records/store/record.ts'
+import { formatRecordId } from '../../state/records/store/record.ts'
 import { SortedRecordIds } from './sorted-record-ids.ts'
 
 const id = fc.record({

@@ -1,4 +1,4 @@
-import type { RecordId } from '../../records/store/record.ts'
+import type { RecordId } from '../../state/records/store/record.ts'
 
 /** A chunk is split when it reaches this length, which keeps insertions cheap. */
 const IDS_PER_CHUNK_MAX = 512

@@ -1,6 +1,6 @@
-import { asRouteKey } from '../../../cluster/route-key.ts'
-import { parseDuration, DAY_MS } from '../../../std/duration.ts'
-import { shapeValidator } from '../../../std/shape.ts'
+import { asRouteKey } from '#core/routing-table/route-key.ts'
+import { parseDuration, DAY_MS } from '#std/duration.ts'
+import { shapeValidator } from '#std/shape.ts'
 import {
   WRITE_RESULT_PROPERTIES,
   ENDPOINT_PARAMETERS,
@@ -20,9 +20,9 @@ import {
   type InferValue,
 } from '../../admin/api/schema.ts'
 import { checkTenantQuota, keepAccessible } from '../../admin/api/scoped-access.ts'
-import type { RequestFilter } from '../../access/request-filter.ts'
-import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
-import { splitRouteKey } from '../../tenants/route-key.ts'
+import type { RequestFilter } from '../../ingress/access/request-filter.ts'
+import { defineRecordKind, recordHandler } from '../../state/records/record-kind.ts'
+import { splitRouteKey } from '../../base/tenants/route-key.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 
 /** An endpoint that an operator has taken out of service, keyed by route key. */

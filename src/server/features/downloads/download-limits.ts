@@ -1,5 +1,5 @@
-import { clientNetwork } from '../../../std/client-network.ts'
-import { bucketDebtMs, chargeBucket } from '../../../std/token-bucket.ts'
+import { clientNetwork } from '#std/client-network.ts'
+import { bucketDebtMs, chargeBucket } from '#std/token-bucket.ts'
 
 /** The maximum number of concurrent downloads, per node and per client. */
 export const DOWNLOADS_MAX = 32

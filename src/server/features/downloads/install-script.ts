@@ -1,5 +1,5 @@
-import { singleQuote } from '../../../std/shell-quote.ts'
-import { LINUX_NODE } from '../../../std/linux-node.ts'
+import { singleQuote } from '#std/shell-quote.ts'
+import { LINUX_NODE } from '#std/linux-node.ts'
 import type { ProgramFile } from './program-files.ts'
 
 /** Formats the checksums of the downloadable files, in `sha256sum` format. */

@@ -4,7 +4,7 @@ import { readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isSea } from 'node:sea'
 import { getBundleSource } from '../../../build-info.ts'
-import { VERSION } from '../../../std/version.ts'
+import { VERSION } from '#std/version.ts'
 import { CHECKSUMS_FILE, parseChecksums } from './settings.ts'
 
 /** A build of Piko that a node offers for download. */

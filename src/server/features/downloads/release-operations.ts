@@ -2,9 +2,9 @@ import {
   decodeUnverifiedSignature,
   type ReleaseManifest,
   type ReleaseSignature,
-} from '../../../auth/release-signature.ts'
-import { SIGNATURES_MAX } from '../../../protocol/updates.ts'
-import { DAY_MS } from '../../../std/duration.ts'
+} from '#io/auth/release-signature.ts'
+import { SIGNATURES_MAX } from '#core/protocol/updates.ts'
+import { DAY_MS } from '#std/duration.ts'
 import { ApiError } from '../../admin/api/api-error.ts'
 import { operation } from '../../admin/api/operation.ts'
 import { withWarning, WRITE_RESULT_PROPERTIES } from '../../admin/api/property-schemas.ts'
@@ -20,7 +20,7 @@ import {
   text,
   time,
 } from '../../admin/api/schema.ts'
-import { gather, reachableIds } from '../../rpc/gather.ts'
+import { gather, reachableIds } from '../../cluster/rpc/gather.ts'
 import type { NodeServices } from '../feature.ts'
 import {
   coversBuild,

@@ -1,5 +1,5 @@
-import type { ProblemDetails } from '../../problems/problem-list.ts'
-import type { NodeOrder } from '../../rpc/node-order.ts'
+import type { ProblemDetails } from '../../base/problems/problem-list.ts'
+import type { NodeOrder } from '../../cluster/rpc/node-order.ts'
 import { needsUpdate } from './rollout-progress.ts'
 import { type RolloutServices, type RolloutStatus, RolloutView } from './rollout-view.ts'
 import { ROLLOUT } from './update-records.ts'

@@ -1,11 +1,11 @@
 import { isDeepStrictEqual } from 'node:util'
-import { validateUpdateGroup } from '../../../protocol/updates.ts'
-import { VERSION } from '../../../std/version.ts'
+import { validateUpdateGroup } from '#core/protocol/updates.ts'
+import { VERSION } from '#std/version.ts'
 import { ApiError, toApiError } from '../../admin/api/api-error.ts'
 import { operation } from '../../admin/api/operation.ts'
 import { withWarning, WRITE_RESULT_PROPERTIES } from '../../admin/api/property-schemas.ts'
 import { integer, nonEmpty, object, optional, text } from '../../admin/api/schema.ts'
-import type { WriteResult } from '../../records/record-backend.ts'
+import type { WriteResult } from '../../state/records/record-backend.ts'
 import {
   rolloutDetailSchema,
   rolloutListSchema,

@@ -1,6 +1,6 @@
-import { isNewerVersion } from '../../../auth/is-newer-version.ts'
-import { isSelected } from '../../../protocol/updates.ts'
-import { compareNaturally } from '../../../std/natural-order.ts'
+import { isNewerVersion } from '#io/auth/is-newer-version.ts'
+import { isSelected } from '#core/protocol/updates.ts'
+import { compareNaturally } from '#std/natural-order.ts'
 import type { UpdateCohort } from '../update-reports.ts'
 import type { Rollout } from './update-records.ts'
 

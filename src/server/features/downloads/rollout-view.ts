@@ -1,7 +1,7 @@
-import { assert } from '../../../std/assert.ts'
-import { compareNaturally } from '../../../std/natural-order.ts'
-import { reachableIds } from '../../rpc/gather.ts'
-import { NodeCallError } from '../../rpc/node-calls.ts'
+import { assert } from '#std/assert.ts'
+import { compareNaturally } from '#std/natural-order.ts'
+import { reachableIds } from '../../cluster/rpc/gather.ts'
+import { NodeCallError } from '../../cluster/rpc/node-calls.ts'
 import type { NodeServices, PrimaryServices } from '../feature.ts'
 import type { UpdateCohort, UpdateSummary } from '../update-reports.ts'
 import {

@@ -1,5 +1,5 @@
-import type { NewEvent } from '../../events/event.ts'
-import { recordHandler } from '../../records/record-kind.ts'
+import type { NewEvent } from '../../base/events/event.ts'
+import { recordHandler } from '../../state/records/record-kind.ts'
 import { definePrimaryFeature } from '../feature.ts'
 import type { FailedDevice } from '../update-reports.ts'
 import { RELEASE_OPERATIONS } from './release-operations.ts'

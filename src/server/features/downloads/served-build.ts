@@ -1,5 +1,5 @@
-import type { ReleaseManifest, ReleaseSignature } from '../../../auth/release-signature.ts'
-import { defineCall, parseNoBody } from '../../rpc/call.ts'
+import type { ReleaseManifest, ReleaseSignature } from '#io/auth/release-signature.ts'
+import { defineCall, parseNoBody } from '../../cluster/rpc/call.ts'
 import { isExpired } from './update-records.ts'
 
 interface ServedFile {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { VERSION } from '../../../std/version.ts'
+import { VERSION } from '#std/version.ts'
 import { parseChecksums } from './settings.ts'
 
 test('a checksum file may have a byte order mark and trailing whitespace', () => {

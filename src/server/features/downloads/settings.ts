@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { path } from '../../../config/schema/file-fields.ts'
-import { bytes, flag } from '../../../config/schema/number-fields.ts'
-import { type ConfigOf, type Diagnostic, section } from '../../../config/schema/section.ts'
-import { url } from '../../../config/schema/text-fields.ts'
-import { toError } from '../../../std/errors.ts'
-import { VERSION } from '../../../std/version.ts'
+import { path } from '#io/config/schema/file-fields.ts'
+import { bytes, flag } from '#io/config/schema/number-fields.ts'
+import { type ConfigOf, type Diagnostic, section } from '#io/config/schema/section.ts'
+import { url } from '#io/config/schema/text-fields.ts'
+import { toError } from '#std/errors.ts'
+import { VERSION } from '#std/version.ts'
 
 export const downloadsSection = section(
   {

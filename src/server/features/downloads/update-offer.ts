@@ -1,5 +1,5 @@
-import { SIGNATURES_MAX, type UpdateOffer } from '../../../protocol/updates.ts'
-import type { RecordStore } from '../../records/record-store.ts'
+import { SIGNATURES_MAX, type UpdateOffer } from '#core/protocol/updates.ts'
+import type { RecordStore } from '../../state/records/record-store.ts'
 import { findOfferError, type ServedBuild } from './served-build.ts'
 import { listSignatures, ROLLOUT } from './update-records.ts'
 

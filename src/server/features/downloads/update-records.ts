@@ -2,10 +2,10 @@ import {
   decodeUnverifiedSignature,
   type ReleaseManifest,
   type ReleaseSignature,
-} from '../../../auth/release-signature.ts'
-import { shapeValidator } from '../../../std/shape.ts'
-import { defineRecordKind } from '../../records/record-kind.ts'
-import type { RecordStore } from '../../records/record-store.ts'
+} from '#io/auth/release-signature.ts'
+import { shapeValidator } from '#std/shape.ts'
+import { defineRecordKind } from '../../state/records/record-kind.ts'
+import type { RecordStore } from '../../state/records/record-store.ts'
 
 /** A signed release manifest, keyed by `<version>/<key fingerprint>`. Signatures are public. */
 export const RELEASE_SIGNATURE = defineRecordKind({

@@ -1,5 +1,5 @@
-import { assert } from '../../../std/assert.ts'
-import type { EventType } from '../../events/event.ts'
+import { assert } from '#std/assert.ts'
+import type { EventType } from '../../base/events/event.ts'
 
 /** The current state of a node or an endpoint. */
 export type SubjectState = 'up' | 'draining' | 'unreachable' | 'left' | 'online' | 'offline'

@@ -1,11 +1,11 @@
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
-import { FakeCalls } from '../../../../test/support/fakes/fake-calls.ts'
-import { ClusterTable } from '../../../cluster/cluster-table.ts'
-import { endpointKey, FEATURES_KEY, PROXY_ADDRESS_KEY } from '../../../cluster/node.ts'
-import { asRouteKey } from '../../../cluster/route-key.ts'
-import { seededRandom } from '../../../std/prng.ts'
-import { EventBus } from '../../events/event-bus.ts'
-import { NodeOrder } from '../../rpc/node-order.ts'
+import { FakeCalls } from '#test/support/fakes/fake-calls.ts'
+import { ClusterTable } from '#core/routing-table/cluster-table.ts'
+import { endpointKey, FEATURES_KEY, PROXY_ADDRESS_KEY } from '#core/routing-table/node.ts'
+import { asRouteKey } from '#core/routing-table/route-key.ts'
+import { seededRandom } from '#std/prng.ts'
+import { EventBus } from '../../base/events/event-bus.ts'
+import { NodeOrder } from '../../cluster/rpc/node-order.ts'
 import { ClusterEvents } from './cluster-events.ts'
 
 beforeEach(() => void vi.useFakeTimers())

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { FakeCalls } from '../../../../test/support/fakes/fake-calls.ts'
-import { listHandler } from '../../rpc/peer-pages.ts'
+import { FakeCalls } from '#test/support/fakes/fake-calls.ts'
+import { listHandler } from '../../cluster/rpc/peer-pages.ts'
 import type { LastEvent } from './cluster-changes.ts'
 import { fetchLastEvents, LAST_EVENTS_CALL } from './cluster-events.ts'
 

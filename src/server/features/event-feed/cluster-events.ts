@@ -1,12 +1,12 @@
-import type { ClusterTable, ClusterTableWatcher } from '../../../cluster/cluster-table.ts'
-import { getReportedStatus, type ClusterNode } from '../../../cluster/node.ts'
-import { asRouteKey, type RouteKey } from '../../../cluster/route-key.ts'
-import type { Calls } from '../../rpc/call.ts'
-import type { NodeOrder } from '../../rpc/node-order.ts'
-import { listHandler, readList, defineListCall } from '../../rpc/peer-pages.ts'
-import { deriveEventId, type EventBus } from '../../events/event-bus.ts'
-import type { NewEvent, PikoEvent } from '../../events/event.ts'
-import { toRouteKey, splitRouteKey } from '../../tenants/route-key.ts'
+import type { ClusterTable, ClusterTableWatcher } from '#core/routing-table/cluster-table.ts'
+import { getReportedStatus, type ClusterNode } from '#core/routing-table/node.ts'
+import { asRouteKey, type RouteKey } from '#core/routing-table/route-key.ts'
+import type { Calls } from '../../cluster/rpc/call.ts'
+import type { NodeOrder } from '../../cluster/rpc/node-order.ts'
+import { listHandler, readList, defineListCall } from '../../cluster/rpc/peer-pages.ts'
+import { deriveEventId, type EventBus } from '../../base/events/event-bus.ts'
+import type { NewEvent, PikoEvent } from '../../base/events/event.ts'
+import { toRouteKey, splitRouteKey } from '../../base/tenants/route-key.ts'
 import {
   ClusterChanges,
   type LastEvent,

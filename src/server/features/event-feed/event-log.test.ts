@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { EventLog } from './event-log.ts'
-import type { PikoEvent } from '../../events/event.ts'
+import type { PikoEvent } from '../../base/events/event.ts'
 
 function event(id: string, timeMs = 0): PikoEvent {
   return { id, type: 'node.left', timeMs, subject: id, tenantId: '', nodeId: 'n1', data: {} }

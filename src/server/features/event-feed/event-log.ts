@@ -1,6 +1,6 @@
-import { BoundedMap } from '../../../std/bounded-map.ts'
-import type { PikoEvent } from '../../events/event.ts'
-import { interleave } from '../../events/interleave.ts'
+import { BoundedMap } from '#std/bounded-map.ts'
+import type { PikoEvent } from '../../base/events/event.ts'
+import { interleave } from '../../base/events/interleave.ts'
 
 /**
  * The number of events that a node retains. Enough for a restart in which 2,000 tunnels reconnect.

@@ -1,5 +1,5 @@
-import { EVENT_PATTERNS } from '../../events/event-filter.ts'
-import { EVENT_TYPES, type EventDocument, type EventType } from '../../events/event.ts'
+import { EVENT_PATTERNS } from '../../base/events/event-filter.ts'
+import { EVENT_TYPES, type EventDocument, type EventType } from '../../base/events/event.ts'
 import type { EventStream } from '../../admin/api/event-stream.ts'
 import { eventOperation, operation } from '../../admin/api/operation.ts'
 import {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { FakeCalls } from '../../../../test/support/fakes/fake-calls.ts'
-import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
-import { EventBus } from '../../events/event-bus.ts'
+import { FakeCalls } from '#test/support/fakes/fake-calls.ts'
+import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
+import { EventBus } from '../../base/events/event-bus.ts'
 import { EventLog } from './event-log.ts'
 import { EventSharing } from './event-sharing.ts'
 

@@ -2,9 +2,9 @@ import {
   PeerLists,
   type PeerListsOptions,
   type PeerListsDependencies,
-} from '../../rpc/peer-lists.ts'
-import type { EventBus } from '../../events/event-bus.ts'
-import { type PikoEvent, parseEvent } from '../../events/event.ts'
+} from '../../cluster/rpc/peer-lists.ts'
+import type { EventBus } from '../../base/events/event-bus.ts'
+import { type PikoEvent, parseEvent } from '../../base/events/event.ts'
 import type { EventLog } from './event-log.ts'
 
 interface EventSharingOptions extends PeerListsDependencies, Pick<PeerListsOptions, 'beforeRead'> {

@@ -3,9 +3,9 @@ import { createServer, get, type IncomingMessage, type ServerResponse } from 'no
 import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { EventStream } from '../../admin/api/event-stream.ts'
-import { EventBus } from '../../events/event-bus.ts'
+import { EventBus } from '../../base/events/event-bus.ts'
 import { EventLog } from './event-log.ts'
-import type { EventDocument } from '../../events/event.ts'
+import type { EventDocument } from '../../base/events/event.ts'
 import { EventView } from './event-view.ts'
 
 /** A response and its client, which reads nothing yet. */

@@ -1,9 +1,9 @@
 import type { EventSearch, EventStreamStart } from './event-operations.ts'
 import type { EventStream } from '../../admin/api/event-stream.ts'
-import type { EventBus } from '../../events/event-bus.ts'
-import { matchesFilter } from '../../events/event-filter.ts'
+import type { EventBus } from '../../base/events/event-bus.ts'
+import { matchesFilter } from '../../base/events/event-filter.ts'
 import type { EventLog } from './event-log.ts'
-import { toEventDocument, type EventDocument, type PikoEvent } from '../../events/event.ts'
+import { toEventDocument, type EventDocument, type PikoEvent } from '../../base/events/event.ts'
 
 /** Serves the cluster's past and live events to the admin API. */
 export class EventView {

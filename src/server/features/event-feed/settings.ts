@@ -1,5 +1,5 @@
-import { duration } from '../../../config/schema/number-fields.ts'
-import { section } from '../../../config/schema/section.ts'
+import { duration } from '#io/config/schema/number-fields.ts'
+import { section } from '#io/config/schema/section.ts'
 
 export const eventsSection = section(
   {

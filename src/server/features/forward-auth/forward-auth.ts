@@ -1,19 +1,19 @@
-import { ENDPOINT_HEADER, TENANT_HEADER } from '../../../protocol/piko-headers.ts'
-import { DENIALS } from '../../../auth/denial.ts'
-import { type RawHeaders, headerValues, isHeader } from '../../../http/headers.ts'
-import { withoutHopByHop } from '../../../http/hop-by-hop.ts'
-import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
-import { clientNetwork } from '../../../std/client-network.ts'
-import { FairSemaphore } from '../../../std/fair-semaphore.ts'
-import { getHeaderKind } from '../../edge/identity-headers.ts'
-import type { AccessMethod, AuthResult } from '../../access/access-method.ts'
-import type { Verdict, AccessRequest } from '../../access/access-request.ts'
-import type { AccessRule } from '../../access/rules/settings.ts'
+import { ENDPOINT_HEADER, TENANT_HEADER } from '#core/protocol/piko-headers.ts'
+import { DENIALS } from '#io/auth/denial.ts'
+import { type RawHeaders, headerValues, isHeader } from '#core/http/headers.ts'
+import { withoutHopByHop } from '#core/http/hop-by-hop.ts'
+import { type LocalReply, requestError } from '#io/net/http/local-reply.ts'
+import { clientNetwork } from '#std/client-network.ts'
+import { FairSemaphore } from '#std/fair-semaphore.ts'
+import { getHeaderKind } from '../../ingress/edge/identity-headers.ts'
+import type { AccessMethod, AuthResult } from '../../ingress/access/access-method.ts'
+import type { Verdict, AccessRequest } from '../../ingress/access/access-request.ts'
+import type { AccessRule } from '../../ingress/access/rules/settings.ts'
 import {
   parseForwardAuthCaller,
   withoutNamedHeaders,
   withoutReservedHeaders,
-} from '../../access/caller-headers.ts'
+} from '../../ingress/access/caller-headers.ts'
 import { defineFeature, type NodeServices } from '../feature.ts'
 import { ForwardClient, type ForwardResponse } from './forward-client.ts'
 

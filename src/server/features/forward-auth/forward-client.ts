@@ -1,13 +1,13 @@
 import type { Agent, IncomingMessage } from 'node:http'
 import { isDeepStrictEqual } from 'node:util'
-import type { RawHeaders } from '../../../http/headers.ts'
-import type { Logger } from '../../../log/logger.ts'
-import { createKeepAliveAgent, readBytes, sendRequest } from '../../../net/outbound/http-request.ts'
-import { SocketDialer } from '../../../net/socket/socket-dialer.ts'
-import { ClientTlsFiles, type ClientTlsSettings } from '../../../net/tls/client-tls-files.ts'
-import type { ClientTls } from '../../../net/tls/client-tls.ts'
-import { explainTlsFailure } from '../../../net/tls/explain-failure.ts'
-import { describeError, errorCode, toError } from '../../../std/errors.ts'
+import type { RawHeaders } from '#core/http/headers.ts'
+import type { Logger } from '#io/log/logger.ts'
+import { createKeepAliveAgent, readBytes, sendRequest } from '#io/net/outbound/http-request.ts'
+import { SocketDialer } from '#io/net/socket/socket-dialer.ts'
+import { ClientTlsFiles, type ClientTlsSettings } from '#io/net/tls/client-tls-files.ts'
+import type { ClientTls } from '#io/net/tls/client-tls.ts'
+import { explainTlsFailure } from '#io/net/tls/explain-failure.ts'
+import { describeError, errorCode, toError } from '#std/errors.ts'
 
 const TIMEOUT_MS = 5_000
 const IDLE_CONNECTIONS_MAX = 32

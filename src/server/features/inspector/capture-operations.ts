@@ -1,4 +1,4 @@
-import { parseDuration } from '../../../std/duration.ts'
+import { parseDuration } from '#std/duration.ts'
 import {
   missingNodeSchema,
   WRITE_RESULT_PROPERTIES,

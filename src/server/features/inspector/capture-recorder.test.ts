@@ -1,10 +1,10 @@
 import { brotliCompressSync, gzipSync } from 'node:zlib'
 import { beforeEach, expect, test, vi } from 'vitest'
-import { asRouteKey } from '../../../cluster/route-key.ts'
-import type { EdgeRequest } from '../../edge/edge-request.ts'
-import type { Outcome } from '../../routing/client-exchange.ts'
-import { toRouteKey } from '../../tenants/route-key.ts'
-import { TenantDirectory } from '../../tenants/tenant-directory.ts'
+import { asRouteKey } from '#core/routing-table/route-key.ts'
+import type { EdgeRequest } from '../../ingress/edge/edge-request.ts'
+import type { Outcome } from '../../proxy/routing/client-exchange.ts'
+import { toRouteKey } from '../../base/tenants/route-key.ts'
+import { TenantDirectory } from '../../base/tenants/tenant-directory.ts'
 import { CaptureRecorder, BODY_BYTES_MAX, BodyExcerpt } from './capture-recorder.ts'
 
 const NOW = 1_000_000

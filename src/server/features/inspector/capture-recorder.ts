@@ -1,15 +1,11 @@
-import type { RouteKey } from '../../../cluster/route-key.ts'
-import type { RawHeaders } from '../../../http/headers.ts'
-import {
-  decompressSync,
-  getContentCoding,
-  toTextOrBase64,
-} from '../../../net/http/body-decoding.ts'
-import type { EdgeRequest } from '../../edge/edge-request.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import type { RawHeaders } from '#core/http/headers.ts'
+import { decompressSync, getContentCoding, toTextOrBase64 } from '#io/net/http/body-decoding.ts'
+import type { EdgeRequest } from '../../ingress/edge/edge-request.ts'
 import type { RequestUsage, RequestWatcher } from '../../proxy/request-telemetry.ts'
-import type { BodyObserver, Outcome } from '../../routing/client-exchange.ts'
-import type { TenantDirectory } from '../../tenants/tenant-directory.ts'
-import { TIMER_MAX_MS } from '../../../std/duration.ts'
+import type { BodyObserver, Outcome } from '../../proxy/routing/client-exchange.ts'
+import type { TenantDirectory } from '../../base/tenants/tenant-directory.ts'
+import { TIMER_MAX_MS } from '#std/duration.ts'
 import { CaptureLog } from './capture-log.ts'
 import type { CapturedBodyDocument } from './capture-operations.ts'
 import { RequestDocumentBuilder } from './request-documents.ts'

@@ -1,10 +1,14 @@
 import { randomUUID } from 'node:crypto'
-import { asRouteKey } from '../../../cluster/route-key.ts'
-import { shapeValidator, tryParseJson } from '../../../std/shape.ts'
+import { asRouteKey } from '#core/routing-table/route-key.ts'
+import { shapeValidator, tryParseJson } from '#std/shape.ts'
 import { type EndpointName, validateEndpoint } from '../../admin/api/property-schemas.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
-import { defineCall, createCallHandler } from '../../rpc/call.ts'
-import { defineRecordKind, recordHandler, type LiveRecord } from '../../records/record-kind.ts'
+import { defineCall, createCallHandler } from '../../cluster/rpc/call.ts'
+import {
+  defineRecordKind,
+  recordHandler,
+  type LiveRecord,
+} from '../../state/records/record-kind.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
   type CaptureDocument,
@@ -20,8 +24,8 @@ import {
   keepAccessible,
   type TenantBinding,
 } from '../../admin/api/scoped-access.ts'
-import { gather, reachableIds } from '../../rpc/gather.ts'
-import { splitRouteKey } from '../../tenants/route-key.ts'
+import { gather, reachableIds } from '../../cluster/rpc/gather.ts'
+import { splitRouteKey } from '../../base/tenants/route-key.ts'
 import { type CapturePage, mergePages } from './capture-log.ts'
 import { CaptureRecorder } from './capture-recorder.ts'
 

@@ -1,13 +1,13 @@
-import type { ClusterTable } from '../../../cluster/cluster-table.ts'
-import type { RouteKey } from '../../../cluster/route-key.ts'
+import type { ClusterTable } from '#core/routing-table/cluster-table.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
 import {
   classifyOutcome,
   REQUEST_OUTCOMES,
   type RequestOutcome,
 } from '../../proxy/request-outcome.ts'
 import { KnownEndpoints } from '../../proxy/known-endpoints.ts'
-import type { Outcome } from '../../routing/client-exchange.ts'
-import { toRouteKey } from '../../tenants/route-key.ts'
+import type { Outcome } from '../../proxy/routing/client-exchange.ts'
+import { toRouteKey } from '../../base/tenants/route-key.ts'
 import type { RequestDocument } from './request-operations.ts'
 import { RequestSample } from './request-sample.ts'
 

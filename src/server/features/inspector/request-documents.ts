@@ -1,9 +1,9 @@
-import { HeaderLogFilter, withoutQuery } from '../../../log/header-log-filter.ts'
+import { HeaderLogFilter, withoutQuery } from '#io/log/header-log-filter.ts'
 import type { RequestDocument } from './request-operations.ts'
-import { methodLabel } from '../../edge/edge-request.ts'
+import { methodLabel } from '../../ingress/edge/edge-request.ts'
 import { classifyOutcome } from '../../proxy/request-outcome.ts'
-import type { Outcome } from '../../routing/client-exchange.ts'
-import { splitRouteKey } from '../../tenants/route-key.ts'
+import type { Outcome } from '../../proxy/routing/client-exchange.ts'
+import { splitRouteKey } from '../../base/tenants/route-key.ts'
 
 /** Formats requests for the admin API, without query strings or credentials. */
 export class RequestDocumentBuilder {

@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto'
-import type { ErrorCause } from '../../../net/http/local-reply.ts'
-import { shapeValidator } from '../../../std/shape.ts'
+import type { ErrorCause } from '#io/net/http/local-reply.ts'
+import { shapeValidator } from '#std/shape.ts'
 import type { EventStream } from '../../admin/api/event-stream.ts'
 import { classifyOutcome } from '../../proxy/request-outcome.ts'
-import { defineCall, createCallHandler } from '../../rpc/call.ts'
+import { defineCall, createCallHandler } from '../../cluster/rpc/call.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import { compareByTime, selectRecent } from './recent-requests.ts'
 import {
@@ -14,7 +14,7 @@ import {
   type WatchQuery,
   REQUEST_OPERATIONS,
 } from './request-operations.ts'
-import { gather, reachableIds } from '../../rpc/gather.ts'
+import { gather, reachableIds } from '../../cluster/rpc/gather.ts'
 import {
   matchesFilter,
   STREAMED_REQUESTS_PER_SECOND_MAX,

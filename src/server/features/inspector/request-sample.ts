@@ -1,6 +1,6 @@
-import type { RouteKey } from '../../../cluster/route-key.ts'
-import { WindowCounter } from '../../../std/window-counter.ts'
-import { truncate } from '../../../std/truncate.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import { WindowCounter } from '#std/window-counter.ts'
+import { truncate } from '#std/truncate.ts'
 import type { RequestDocument } from './request-operations.ts'
 
 const RETENTION_MS = 15 * 60_000

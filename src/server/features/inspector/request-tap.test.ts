@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { ClusterTable } from '../../../cluster/cluster-table.ts'
-import type { EdgeRequest } from '../../edge/edge-request.ts'
-import type { Outcome } from '../../routing/client-exchange.ts'
+import { ClusterTable } from '#core/routing-table/cluster-table.ts'
+import type { EdgeRequest } from '../../ingress/edge/edge-request.ts'
+import type { Outcome } from '../../proxy/routing/client-exchange.ts'
 import { RequestTap } from './request-tap.ts'
 
 function createTap() {

@@ -1,7 +1,7 @@
-import { errorCode, toError } from '../../../std/errors.ts'
-import { groupBy } from '../../../std/group-by.ts'
-import { compareNaturally } from '../../../std/natural-order.ts'
-import { shapeValidator } from '../../../std/shape.ts'
+import { errorCode, toError } from '#std/errors.ts'
+import { groupBy } from '#std/group-by.ts'
+import { compareNaturally } from '#std/natural-order.ts'
+import { shapeValidator } from '#std/shape.ts'
 import { operation } from '../../admin/api/operation.ts'
 import {
   missingNodeSchema,
@@ -18,10 +18,10 @@ import {
   optional,
   text,
 } from '../../admin/api/schema.ts'
-import { KeyRing } from '../../membership/key-ring.ts'
-import { createCallHandler, defineCall } from '../../rpc/call.ts'
-import type { MissingNode } from '../../rpc/gather.ts'
-import { paginate } from '../../rpc/page.ts'
+import { KeyRing } from '../../cluster/membership/key-ring.ts'
+import { createCallHandler, defineCall } from '../../cluster/rpc/call.ts'
+import type { MissingNode } from '../../cluster/rpc/gather.ts'
+import { paginate } from '../../cluster/rpc/page.ts'
 import { defineFeature, type NodeServices } from '../feature.ts'
 import {
   KEY_ORDER,

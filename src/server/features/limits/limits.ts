@@ -1,8 +1,13 @@
 import { operation } from '../../admin/api/operation.ts'
 import { text, formatTimestamp } from '../../admin/api/schema.ts'
-import { defineCall, parseNoBody, parseTextBody, createCallHandler } from '../../rpc/call.ts'
-import { gather, reachableIds } from '../../rpc/gather.ts'
-import { getFirstWarningAtMs } from '../../certificates/certificate-list.ts'
+import {
+  defineCall,
+  parseNoBody,
+  parseTextBody,
+  createCallHandler,
+} from '../../cluster/rpc/call.ts'
+import { gather, reachableIds } from '../../cluster/rpc/gather.ts'
+import { getFirstWarningAtMs } from '../../ingress/certificates/certificate-list.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import { limitListSchema, unbanResultSchema, type NodeLimitsDocument } from './limit-documents.ts'
 

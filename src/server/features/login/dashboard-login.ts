@@ -1,12 +1,12 @@
-import type { AdminScope, Grant } from '../../../auth/grant.ts'
-import type { LocalRequest } from '../../../net/edge/local-request.ts'
-import type { LocalReply } from '../../../net/http/local-reply.ts'
+import type { AdminScope, Grant } from '#io/auth/grant.ts'
+import type { LocalRequest } from '#io/net/edge/local-request.ts'
+import type { LocalReply } from '#io/net/http/local-reply.ts'
 import { ApiError } from '../../admin/api/api-error.ts'
-import { PAGES_PATH } from '../../../net/http/static-pages.ts'
-import { peerAddress } from '../../../net/socket/peer-address.ts'
+import { PAGES_PATH } from '#io/net/http/static-pages.ts'
+import { peerAddress } from '#io/net/socket/peer-address.ts'
 import type { AdminLogin, AdminSession, LoginDocument } from '../../admin/admin-login.ts'
-import { findUnmetCondition } from '../../access/rules/claim-conditions.ts'
-import type { AdminLoginConfig } from '../../access/login-settings.ts'
+import { findUnmetCondition } from '../../ingress/access/rules/claim-conditions.ts'
+import type { AdminLoginConfig } from '../../ingress/access/login-settings.ts'
 import {
   CALLBACK_PATH,
   TICKET_PATH,
@@ -16,11 +16,7 @@ import {
   getSiteId,
 } from './login-flow.ts'
 import type { SharedLoginOptions, Site } from './login-flow.ts'
-import {
-  canChangeState,
-  isCrossOrigin,
-  CROSS_ORIGIN_DENIED,
-} from '../../../net/http/cross-origin.ts'
+import { canChangeState, isCrossOrigin, CROSS_ORIGIN_DENIED } from '#io/net/http/cross-origin.ts'
 import type { Session } from './sessions.ts'
 import { ClaimRequirements } from './user.ts'
 

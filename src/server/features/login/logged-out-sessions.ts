@@ -1,6 +1,6 @@
-import { BoundedMap } from '../../../std/bounded-map.ts'
-import { defineCall, createCallHandler, parseTextBody } from '../../rpc/call.ts'
-import { gather, reachableIds } from '../../rpc/gather.ts'
+import { BoundedMap } from '#std/bounded-map.ts'
+import { defineCall, createCallHandler, parseTextBody } from '../../cluster/rpc/call.ts'
+import { gather, reachableIds } from '../../cluster/rpc/gather.ts'
 import type { NodeServices } from '../feature.ts'
 import { type Session, getSessionId } from './sessions.ts'
 

@@ -1,23 +1,26 @@
 import { hash, randomBytes } from 'node:crypto'
-import { type RawHeaders, headerValue } from '../../../http/headers.ts'
-import type { Logger } from '../../../log/logger.ts'
-import type { Counter } from '../../../metrics/counter.ts'
-import type { Family } from '../../../metrics/family.ts'
+import { type RawHeaders, headerValue } from '#core/http/headers.ts'
+import type { Logger } from '#io/log/logger.ts'
+import type { Counter } from '#io/metrics/counter.ts'
+import type { Family } from '#io/metrics/family.ts'
 import {
   browserPage,
   type BrowserPage,
   isNavigation,
   isPageNavigation,
-} from '../../../net/http/browser-page.ts'
-import { localReply, type LocalReply, requestError } from '../../../net/http/local-reply.ts'
-import type { LoginConfig } from '../../access/login-settings.ts'
-import { Cookie } from '../../access/cookies.ts'
+} from '#io/net/http/browser-page.ts'
+import { localReply, type LocalReply, requestError } from '#io/net/http/local-reply.ts'
+import type { LoginConfig } from '../../ingress/access/login-settings.ts'
+import { Cookie } from '../../ingress/access/cookies.ts'
 import type { LoggedOutSessions } from './logged-out-sessions.ts'
-import { isCrossOrigin } from '../../../net/http/cross-origin.ts'
-import { type ProviderFailure, createPublicFailure } from '../../../auth/provider-failure.ts'
+import { isCrossOrigin } from '#io/net/http/cross-origin.ts'
+import { type ProviderFailure, createPublicFailure } from '#io/auth/provider-failure.ts'
 import { type OidcCallback, type LoginChallenge, OidcProvider } from './provider.ts'
 import { LoginCipher } from './login-cipher.ts'
-import { isWorkerScriptRequest, placeholderWorkerReply } from '../../access/service-workers.ts'
+import {
+  isWorkerScriptRequest,
+  placeholderWorkerReply,
+} from '../../ingress/access/service-workers.ts'
 import { Sessions, type Session } from './sessions.ts'
 import type { ClaimRequirements } from './user.ts'
 

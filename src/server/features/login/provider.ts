@@ -1,25 +1,21 @@
 import { hash } from 'node:crypto'
 import type * as OpenId from 'openid-client'
-import {
-  isMultiTenantIssuer,
-  type IssuerMetadata,
-  readMetadata,
-} from '../../../auth/issuer-metadata.ts'
-import { readDocument } from '../../../auth/jwks-document.ts'
-import type { Claims } from '../../../auth/claims.ts'
-import type { Logger } from '../../../log/logger.ts'
-import { createProviderFetch, RESPONSE_BYTES_MAX } from '../../../auth/provider-fetch.ts'
-import { ClientTlsFiles } from '../../../net/tls/client-tls-files.ts'
-import { clientNetwork } from '../../../std/client-network.ts'
-import { FairSemaphore } from '../../../std/fair-semaphore.ts'
-import { RepeatFilter } from '../../../std/repeat-filter.ts'
-import { isObject } from '../../../std/shape.ts'
-import type { LoginConfig } from '../../access/login-settings.ts'
+import { isMultiTenantIssuer, type IssuerMetadata, readMetadata } from '#io/auth/issuer-metadata.ts'
+import { readDocument } from '#io/auth/jwks-document.ts'
+import type { Claims } from '#io/auth/claims.ts'
+import type { Logger } from '#io/log/logger.ts'
+import { createProviderFetch, RESPONSE_BYTES_MAX } from '#io/auth/provider-fetch.ts'
+import { ClientTlsFiles } from '#io/net/tls/client-tls-files.ts'
+import { clientNetwork } from '#std/client-network.ts'
+import { FairSemaphore } from '#std/fair-semaphore.ts'
+import { RepeatFilter } from '#std/repeat-filter.ts'
+import { isObject } from '#std/shape.ts'
+import type { LoginConfig } from '../../ingress/access/login-settings.ts'
 import {
   toProviderFailure,
   type ProviderFailure,
   createPublicFailure,
-} from '../../../auth/provider-failure.ts'
+} from '#io/auth/provider-failure.ts'
 
 /** A user's claims, from the ID token and the userinfo endpoint. */
 export interface ProvidedClaims {

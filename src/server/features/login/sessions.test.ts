@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { expect, test } from 'vitest'
-import { findUnmetCondition } from '../../access/rules/claim-conditions.ts'
+import { findUnmetCondition } from '../../ingress/access/rules/claim-conditions.ts'
 import { CACHE_SIZE_MAX, Sessions } from './sessions.ts'
 import { ClaimRequirements } from './user.ts'
 

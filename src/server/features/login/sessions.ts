@@ -1,7 +1,7 @@
-import type { RawHeaders } from '../../../http/headers.ts'
-import { BoundedMap } from '../../../std/bounded-map.ts'
-import type { LoginConfig } from '../../access/login-settings.ts'
-import { Cookie } from '../../access/cookies.ts'
+import type { RawHeaders } from '#core/http/headers.ts'
+import { BoundedMap } from '#std/bounded-map.ts'
+import type { LoginConfig } from '../../ingress/access/login-settings.ts'
+import { Cookie } from '../../ingress/access/cookies.ts'
 import { LoginCipher } from './login-cipher.ts'
 import type { User } from './user.ts'
 

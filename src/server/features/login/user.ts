@@ -1,8 +1,11 @@
 import { hash } from 'node:crypto'
-import type { CallerSettings } from '../../../auth/caller-settings.ts'
-import type { Claims } from '../../../auth/claims.ts'
-import { type Caller, callerFromClaims, getCallerValues } from '../../access/caller.ts'
-import { type ClaimCondition, parseClaimConditions } from '../../access/rules/claim-conditions.ts'
+import type { CallerSettings } from '#io/auth/caller-settings.ts'
+import type { Claims } from '#io/auth/claims.ts'
+import { type Caller, callerFromClaims, getCallerValues } from '../../ingress/access/caller.ts'
+import {
+  type ClaimCondition,
+  parseClaimConditions,
+} from '../../ingress/access/rules/claim-conditions.ts'
 import type { ProvidedClaims } from './provider.ts'
 
 /** The caller details stored in a session. */

@@ -1,8 +1,8 @@
-import { hasTls } from '../../../net/tls/settings.ts'
+import { hasTls } from '#io/net/tls/settings.ts'
 import { operation } from '../../admin/api/operation.ts'
 import { flag, integer, object, optional, text, type InferValue } from '../../admin/api/schema.ts'
 import { definePrimaryFeature } from '../feature.ts'
-import { isAuthEnabled } from '../../../auth/settings.ts'
+import { isAuthEnabled } from '#io/auth/settings.ts'
 
 const port = object('PortAddress', 'How to connect to a port.', {
   url: optional(text("The port's public URL, if its `public_url` is set.")),

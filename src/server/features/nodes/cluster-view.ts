@@ -1,12 +1,12 @@
 import { performance } from 'node:perf_hooks'
 import { getHeapStatistics } from 'node:v8'
 import { buildInfo } from '../../../build-info.ts'
-import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
-import type { ClusterNode } from '../../../cluster/node.ts'
-import { VERSION } from '../../../std/version.ts'
-import { defineCall, parseNoBody, createCallHandler } from '../../rpc/call.ts'
-import { gather, reachableIds } from '../../rpc/gather.ts'
-import { toApiStatus } from '../../membership/cluster-status.ts'
+import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
+import type { ClusterNode } from '#core/routing-table/node.ts'
+import { VERSION } from '#std/version.ts'
+import { defineCall, parseNoBody, createCallHandler } from '../../cluster/rpc/call.ts'
+import { gather, reachableIds } from '../../cluster/rpc/gather.ts'
+import { toApiStatus } from '../../cluster/membership/cluster-status.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
   type ClusterDocument,

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
-import { toNodeId } from '../../../consensus/messages.ts'
-import { findMemberId } from '../../../consensus/quorum.ts'
-import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
+import { toNodeId } from '#core/consensus/messages.ts'
+import { findMemberId } from '#core/consensus/quorum.ts'
+import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
 import { ApiError } from '../../admin/api/api-error.ts'
 import { operation } from '../../admin/api/operation.ts'
 import {
@@ -13,9 +13,9 @@ import {
   type InferValue,
   stringEnum,
 } from '../../admin/api/schema.ts'
-import type { Consensus } from '../../records/consensus/consensus.ts'
-import { hasWritableQuorum, listVoters } from '../../records/consensus/quorum-health.ts'
-import { StateFile } from '../../records/disk/state-file.ts'
+import type { Consensus } from '../../state/records/consensus/consensus.ts'
+import { hasWritableQuorum, listVoters } from '../../state/records/consensus/quorum-health.ts'
+import { StateFile } from '../../state/records/disk/state-file.ts'
 import { definePrimaryFeature, type NodeServices, type PrimaryServices } from '../feature.ts'
 import { MemberWatch } from './member-watch.ts'
 

@@ -1,18 +1,18 @@
-import type { Logger } from '../../../log/logger.ts'
-import type { Timers } from '../../../net/loop/timers.ts'
-import { describeError } from '../../../std/errors.ts'
-import { type Calls, defineCall, createCallHandler, parseNoBody } from '../../rpc/call.ts'
-import type { NodeOrder } from '../../rpc/node-order.ts'
-import type { ProblemDetails } from '../../problems/problem-list.ts'
-import type { PollResult } from '../../../consensus/poll.ts'
-import type { Consensus } from '../../records/consensus/consensus.ts'
+import type { Logger } from '#io/log/logger.ts'
+import type { Timers } from '#io/net/loop/timers.ts'
+import { describeError } from '#std/errors.ts'
+import { type Calls, defineCall, createCallHandler, parseNoBody } from '../../cluster/rpc/call.ts'
+import type { NodeOrder } from '../../cluster/rpc/node-order.ts'
+import type { ProblemDetails } from '../../base/problems/problem-list.ts'
+import type { PollResult } from '#core/consensus/poll.ts'
+import type { Consensus } from '../../state/records/consensus/consensus.ts'
 import {
   hasWritableQuorum,
   describeVoters,
   isQuorumAtRisk,
-} from '../../records/consensus/quorum-health.ts'
-import { createDiskProblem } from '../../records/disk/record-saver.ts'
-import type { VoterFile } from '../../records/consensus/voter.ts'
+} from '../../state/records/consensus/quorum-health.ts'
+import { createDiskProblem } from '../../state/records/disk/record-saver.ts'
+import type { VoterFile } from '../../state/records/consensus/voter.ts'
 
 const TICK_MS = 250
 /** The poll intervals: in a healthy cluster, and while the voter set is unhealthy or changing. */

@@ -1,5 +1,5 @@
-import { upstreamsToShed } from '../../../cluster/rebalance.ts'
-import { parseNoBody, defineCall, createCallHandler, type Call } from '../../rpc/call.ts'
+import { upstreamsToShed } from '#core/routing-table/rebalance.ts'
+import { parseNoBody, defineCall, createCallHandler, type Call } from '../../cluster/rpc/call.ts'
 import { getAvailablePeers } from '../../tunnels/rebalancer.ts'
 import { type NodeServices, type PrimaryServices, definePrimaryFeature } from '../feature.ts'
 import { unknownNodeError } from './cluster-operations.ts'

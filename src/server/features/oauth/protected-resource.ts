@@ -1,8 +1,8 @@
-import { withoutQuery } from '../../../log/header-log-filter.ts'
-import { type LocalReply, localReply } from '../../../net/http/local-reply.ts'
-import type { EdgeRequest } from '../../edge/edge-request.ts'
-import { type Mount, RESOURCE_METADATA_PATH } from '../../hosts/host-paths.ts'
-import type { AccessRule } from '../../access/rules/settings.ts'
+import { withoutQuery } from '#io/log/header-log-filter.ts'
+import { type LocalReply, localReply } from '#io/net/http/local-reply.ts'
+import type { EdgeRequest } from '../../ingress/edge/edge-request.ts'
+import { type Mount, RESOURCE_METADATA_PATH } from '../../ingress/hosts/host-paths.ts'
+import type { AccessRule } from '../../ingress/access/rules/settings.ts'
 
 /** The session query parameter of MCP's SSE transport, in the spellings that the SDKs use. */
 const SESSION_PARAMETER = /^session_?id$/i

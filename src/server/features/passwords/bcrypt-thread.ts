@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { Worker } from 'node:worker_threads'
-import { FairQueue } from '../../../std/fair-queue.ts'
+import { FairQueue } from '#std/fair-queue.ts'
 import { GuessBudget } from './guess-budget.ts'
 
 /**

@@ -1,4 +1,4 @@
-import { bucketDebtMs, chargeBucket } from '../../../std/token-bucket.ts'
+import { bucketDebtMs, chargeBucket } from '#std/token-bucket.ts'
 
 /**
  * The token bucket's burst size: the bcrypt time that one client's wrong passwords may consume

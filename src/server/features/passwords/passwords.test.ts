@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest'
-import { HTPASSWD } from '../../../../test/support/auth/htpasswd.ts'
-import { parseUsers } from '../../../auth/users-file.ts'
+import { HTPASSWD } from '#test/support/auth/htpasswd.ts'
+import { parseUsers } from '#io/auth/users-file.ts'
 import { BcryptThread, QUEUE_LENGTH_MAX } from './bcrypt-thread.ts'
 import { BURST_MS } from './guess-budget.ts'
 import { FAILED_ATTEMPTS_MAX, CLIENTS_PER_USER_MAX, UserList } from './passwords.ts'

@@ -1,16 +1,16 @@
-import { ambiguousRangeWarnings } from '../../../net/limits/ambiguous-ranges.ts'
-import { isIpOrCidr } from '../../../net/limits/cidr-set.ts'
-import { DAY_MS, parseDuration } from '../../../std/duration.ts'
-import { isHostLabel } from '../../../std/host-label.ts'
-import { parseHostPort } from '../../../std/host-port.ts'
-import { diagnosePort } from '../../access/diagnose-port.ts'
-import type { TcpPort } from '../../access/tcp-port.ts'
+import { ambiguousRangeWarnings } from '#io/net/limits/ambiguous-ranges.ts'
+import { isIpOrCidr } from '#io/net/limits/cidr-set.ts'
+import { DAY_MS, parseDuration } from '#std/duration.ts'
+import { isHostLabel } from '#std/host-label.ts'
+import { parseHostPort } from '#std/host-port.ts'
+import { diagnosePort } from '../../ingress/access/diagnose-port.ts'
+import type { TcpPort } from '../../ingress/access/tcp-port.ts'
 import {
   ENDPOINT_PARAMETERS,
   validateEndpoint,
   WRITE_RESULT_PROPERTIES,
 } from '../../admin/api/property-schemas.ts'
-import { identifyError } from '../../../protocol/error-strings.ts'
+import { identifyError } from '#core/protocol/error-strings.ts'
 import { ApiError, invalidDurationError } from '../../admin/api/api-error.ts'
 import { operation } from '../../admin/api/operation.ts'
 import {
@@ -35,7 +35,7 @@ import {
   TCP_PORTS_MAX,
 } from '../../proxy/tcp-port-settings.ts'
 import type { ListedPort, TcpPorts } from '../../proxy/tcp-ports.ts'
-import type { WriteResult } from '../../records/record-backend.ts'
+import type { WriteResult } from '../../state/records/record-backend.ts'
 import type { NodeServices } from '../feature.ts'
 import { PORT } from './port-record.ts'
 

@@ -1,7 +1,7 @@
-import { isIpOrCidr } from '../../../net/limits/cidr-set.ts'
-import { shapeValidator } from '../../../std/shape.ts'
-import type { TcpPort } from '../../access/tcp-port.ts'
-import { defineRecordKind } from '../../records/record-kind.ts'
+import { isIpOrCidr } from '#io/net/limits/cidr-set.ts'
+import { shapeValidator } from '#std/shape.ts'
+import type { TcpPort } from '../../ingress/access/tcp-port.ts'
+import { defineRecordKind } from '../../state/records/record-kind.ts'
 
 const parseShape = shapeValidator({
   endpointId: 'text',

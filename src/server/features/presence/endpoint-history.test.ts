@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { asRouteKey } from '../../../cluster/route-key.ts'
+import { asRouteKey } from '#core/routing-table/route-key.ts'
 import { EndpointHistory, type EndpointRecord } from './endpoint-history.ts'
 
 const SHOP = asRouteKey('shop')

@@ -1,5 +1,5 @@
-import type { RouteKey } from '../../../cluster/route-key.ts'
-import { tenantPrefix } from '../../tenants/route-key.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import { tenantPrefix } from '../../base/tenants/route-key.ts'
 
 /** The retention time and the maximum number of offline endpoints in the history. */
 export interface HistoryLimits {

@@ -1,4 +1,4 @@
-import { parseDuration } from '../../../std/duration.ts'
+import { parseDuration } from '#std/duration.ts'
 import { accessSummarySchema } from '../../admin/api/access-summary-schema.ts'
 import {
   missingNodeSchema,

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
-import { ClusterTable } from '../../../cluster/cluster-table.ts'
-import { hostKey } from '../../../cluster/node.ts'
-import { HostDirectory } from '../../hosts/host-directory.ts'
-import { toRouteKey } from '../../tenants/route-key.ts'
-import { TenantDirectory } from '../../tenants/tenant-directory.ts'
+import { ClusterTable } from '#core/routing-table/cluster-table.ts'
+import { hostKey } from '#core/routing-table/node.ts'
+import { HostDirectory } from '../../ingress/hosts/host-directory.ts'
+import { toRouteKey } from '../../base/tenants/route-key.ts'
+import { TenantDirectory } from '../../base/tenants/tenant-directory.ts'
 import { listEndpointUrls } from './endpoint-urls.ts'
-import { ShareDomain } from '../../hosts/share-domain.ts'
+import { ShareDomain } from '../../ingress/hosts/share-domain.ts'
 
 const hosts = [
   { host: 'shop.test', endpoint: 'shop', tenant: '', path: '' },

@@ -1,12 +1,12 @@
-import { getTenantDomains } from '../../../auth/settings.ts'
-import type { RouteKey } from '../../../cluster/route-key.ts'
-import { isHostLabel } from '../../../std/host-label.ts'
-import type { HostTarget } from '../../hosts/host-directory.ts'
-import { type HostRule, LABEL_PLACEHOLDER } from '../../hosts/host-settings.ts'
-import { PublicOrigins } from '../../hosts/public-origins.ts'
-import { splitRouteKey } from '../../tenants/route-key.ts'
+import { getTenantDomains } from '#io/auth/settings.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import { isHostLabel } from '#std/host-label.ts'
+import type { HostTarget } from '../../ingress/hosts/host-directory.ts'
+import { type HostRule, LABEL_PLACEHOLDER } from '../../ingress/hosts/host-settings.ts'
+import { PublicOrigins } from '../../ingress/hosts/public-origins.ts'
+import { splitRouteKey } from '../../base/tenants/route-key.ts'
 import type { NodeServices } from '../feature.ts'
-import { hasTls } from '../../../net/tls/settings.ts'
+import { hasTls } from '#io/net/tls/settings.ts'
 
 const URLS_MAX = 100
 

@@ -1,10 +1,10 @@
-import type { ClusterNode } from '../../../cluster/node.ts'
-import type { RouteKey } from '../../../cluster/route-key.ts'
-import { NodeExposure } from '../../access/node-exposure.ts'
+import type { ClusterNode } from '#core/routing-table/node.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import { NodeExposure } from '../../ingress/access/node-exposure.ts'
 import type { EndpointName } from '../../admin/api/property-schemas.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
-import type { CallHandler } from '../../rpc/call.ts'
-import { gather } from '../../rpc/gather.ts'
+import type { CallHandler } from '../../cluster/rpc/call.ts'
+import { gather } from '../../cluster/rpc/gather.ts'
 import { type NodeServices, type PrimaryServices, definePrimaryFeature } from '../feature.ts'
 import {
   type EndpointDetailDocument,
@@ -14,9 +14,9 @@ import {
   type EndpointLookup,
   ENDPOINT_OPERATIONS,
 } from './endpoint-operations.ts'
-import { toRouteKey, splitRouteKey } from '../../tenants/route-key.ts'
+import { toRouteKey, splitRouteKey } from '../../base/tenants/route-key.ts'
 import { EndpointHistory, type EndpointRecord } from './endpoint-history.ts'
-import { paginate, type SortKey } from '../../rpc/page.ts'
+import { paginate, type SortKey } from '../../cluster/rpc/page.ts'
 import { listEndpointUrls } from './endpoint-urls.ts'
 import { HistorySync } from './history-sync.ts'
 import { ENDPOINT_CALL } from './tunnel-view.ts'

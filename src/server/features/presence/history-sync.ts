@@ -1,11 +1,11 @@
-import type { ClusterTable } from '../../../cluster/cluster-table.ts'
-import type { ClusterNode } from '../../../cluster/node.ts'
-import type { Logger } from '../../../log/logger.ts'
-import { describeError } from '../../../std/errors.ts'
-import { defineCall, parseTextBody, type Calls, createCallHandler } from '../../rpc/call.ts'
-import { readPages } from '../../rpc/peer-pages.ts'
+import type { ClusterTable } from '#core/routing-table/cluster-table.ts'
+import type { ClusterNode } from '#core/routing-table/node.ts'
+import type { Logger } from '#io/log/logger.ts'
+import { describeError } from '#std/errors.ts'
+import { defineCall, parseTextBody, type Calls, createCallHandler } from '../../cluster/rpc/call.ts'
+import { readPages } from '../../cluster/rpc/peer-pages.ts'
 import type { EndpointHistory, EndpointRecord } from './endpoint-history.ts'
-import { paginate } from '../../rpc/page.ts'
+import { paginate } from '../../cluster/rpc/page.ts'
 
 /** RPC that fetches the history page after a cursor, or the first page for null. */
 const HISTORY_CALL = defineCall<string | null, HistoryPage>({

@@ -1,12 +1,12 @@
-import { DEFAULT_ANNOUNCEMENT } from '../../../protocol/agent-announcement.ts'
-import { getMappedIssuer, type Grant } from '../../../auth/grant.ts'
-import { formatKeyFingerprint, isKeyFingerprint } from '../../../auth/key-fingerprint.ts'
-import { asRouteKey } from '../../../cluster/route-key.ts'
-import { shapeValidator } from '../../../std/shape.ts'
-import { compareCodeUnits } from '../../../std/natural-order.ts'
-import { truncate } from '../../../std/truncate.ts'
+import { DEFAULT_ANNOUNCEMENT } from '#core/protocol/agent-announcement.ts'
+import { getMappedIssuer, type Grant } from '#io/auth/grant.ts'
+import { formatKeyFingerprint, isKeyFingerprint } from '#io/auth/key-fingerprint.ts'
+import { asRouteKey } from '#core/routing-table/route-key.ts'
+import { shapeValidator } from '#std/shape.ts'
+import { compareCodeUnits } from '#std/natural-order.ts'
+import { truncate } from '#std/truncate.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
-import { defineCall, parseTextBody, createCallHandler, type Call } from '../../rpc/call.ts'
+import { defineCall, parseTextBody, createCallHandler, type Call } from '../../cluster/rpc/call.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
   type DisconnectedDocument,
@@ -16,11 +16,11 @@ import {
   type TunnelLookup,
   TUNNEL_OPERATIONS,
 } from './tunnel-operations.ts'
-import { splitRouteKey } from '../../tenants/route-key.ts'
+import { splitRouteKey } from '../../base/tenants/route-key.ts'
 import type { Tunnel } from '../../tunnels/tunnel.ts'
-import { queryNetwork } from '../../upstreams/ask-network.ts'
-import { gather, reachableIds } from '../../rpc/gather.ts'
-import { paginate, type SortKey } from '../../rpc/page.ts'
+import { queryNetwork } from '../../base/upstreams/ask-network.ts'
+import { gather, reachableIds } from '../../cluster/rpc/gather.ts'
+import { paginate, type SortKey } from '../../cluster/rpc/page.ts'
 
 const SEARCH_CALL = defineCall<TunnelSearch, LocalSearchResult>({
   name: 'tunnels',

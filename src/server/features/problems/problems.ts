@@ -1,11 +1,11 @@
-import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
-import { errorCode, toError } from '../../../std/errors.ts'
-import { shapeValidator } from '../../../std/shape.ts'
+import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
+import { errorCode, toError } from '#std/errors.ts'
+import { shapeValidator } from '#std/shape.ts'
 import { missingNodeSchema } from '../../admin/api/property-schemas.ts'
 import { operation } from '../../admin/api/operation.ts'
 import { list, object, text, time, type InferValue } from '../../admin/api/schema.ts'
-import { type Calls, defineCall, createCallHandler, parseNoBody } from '../../rpc/call.ts'
-import { ADVISORY_CODES, PROBLEM_CODES, toProblemReport } from '../../problems/problem-list.ts'
+import { type Calls, defineCall, createCallHandler, parseNoBody } from '../../cluster/rpc/call.ts'
+import { ADVISORY_CODES, PROBLEM_CODES, toProblemReport } from '../../base/problems/problem-list.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
 
 /** How often the node checks for raised or cleared problems. */

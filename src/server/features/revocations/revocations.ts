@@ -1,7 +1,7 @@
-import { isHashedAccountName } from '../../../auth/account.ts'
-import { formatKeyFingerprint, isKeyFingerprint } from '../../../auth/key-fingerprint.ts'
-import { revocationKey } from '../../../auth/revoked-tokens.ts'
-import { shapeValidator } from '../../../std/shape.ts'
+import { isHashedAccountName } from '#io/auth/account.ts'
+import { formatKeyFingerprint, isKeyFingerprint } from '#io/auth/key-fingerprint.ts'
+import { revocationKey } from '#io/auth/revoked-tokens.ts'
+import { shapeValidator } from '#std/shape.ts'
 import {
   WRITE_RESULT_PROPERTIES,
   unknownTenantError,
@@ -20,9 +20,9 @@ import {
   formatTimestamp,
   type InferValue,
 } from '../../admin/api/schema.ts'
-import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
+import { defineRecordKind, recordHandler } from '../../state/records/record-kind.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
-import { parseTime } from '../../../net/parse-time.ts'
+import { parseTime } from '#io/net/parse-time.ts'
 import {
   checkTenantQuota,
   resolveTenant,

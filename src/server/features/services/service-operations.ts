@@ -1,9 +1,9 @@
 import { X509Certificate } from 'node:crypto'
-import { ROOT_CAS_CHARACTERS_MAX } from '../../../protocol/network-header.ts'
-import { parseTarget, parseTargetName, TARGET_FORMAT_HINT } from '../../../protocol/target.ts'
-import { asRouteKey } from '../../../cluster/route-key.ts'
-import { isHostHeader } from '../../../net/http/head-rewrite.ts'
-import { formatHostPort } from '../../../std/host-port.ts'
+import { ROOT_CAS_CHARACTERS_MAX } from '#core/protocol/network-header.ts'
+import { parseTarget, parseTargetName, TARGET_FORMAT_HINT } from '#core/protocol/target.ts'
+import { asRouteKey } from '#core/routing-table/route-key.ts'
+import { isHostHeader } from '#io/net/http/head-rewrite.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import {
   ENDPOINT_PARAMETERS,
   validateEndpoint,
@@ -30,9 +30,9 @@ import {
   type InferValue,
   stringEnum,
 } from '../../admin/api/schema.ts'
-import { paginate } from '../../rpc/page.ts'
-import type { LiveRecord } from '../../records/record-kind.ts'
-import { splitRouteKey } from '../../tenants/route-key.ts'
+import { paginate } from '../../cluster/rpc/page.ts'
+import type { LiveRecord } from '../../state/records/record-kind.ts'
+import { splitRouteKey } from '../../base/tenants/route-key.ts'
 import type { NodeServices } from '../feature.ts'
 import { findMissingTenantWarning } from './missing-tenant-warning.ts'
 import {
@@ -46,7 +46,7 @@ import {
 } from './service-record.ts'
 import type { ServiceState, ServiceStates } from './service-states.ts'
 import type { ServiceUpstreams } from './service-upstreams.ts'
-import { isReservedName } from '../../../std/reserved-name.ts'
+import { isReservedName } from '#std/reserved-name.ts'
 
 /**
  * The maximum number of services per network. Each adds a gossip key on every node that has a

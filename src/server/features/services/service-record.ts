@@ -1,8 +1,8 @@
-import { parseTarget } from '../../../protocol/target.ts'
-import { asRouteKey } from '../../../cluster/route-key.ts'
-import { shapeValidator } from '../../../std/shape.ts'
-import { defineRecordKind } from '../../records/record-kind.ts'
-import { splitRouteKey } from '../../tenants/route-key.ts'
+import { parseTarget } from '#core/protocol/target.ts'
+import { asRouteKey } from '#core/routing-table/route-key.ts'
+import { shapeValidator } from '#std/shape.ts'
+import { defineRecordKind } from '../../state/records/record-kind.ts'
+import { splitRouteKey } from '../../base/tenants/route-key.ts'
 
 /** A network service: one target in an agent's network, exposed as an endpoint. */
 export interface Service {

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { DEFAULT_ANNOUNCEMENT } from '../../../protocol/agent-announcement.ts'
-import { ClusterTable } from '../../../cluster/cluster-table.ts'
-import { YamuxError } from '../../../yamux/errors.ts'
-import { toRouteKey } from '../../tenants/route-key.ts'
-import { EndpointRegistry } from '../../upstreams/registry.ts'
+import { DEFAULT_ANNOUNCEMENT } from '#core/protocol/agent-announcement.ts'
+import { ClusterTable } from '#core/routing-table/cluster-table.ts'
+import { YamuxError } from '#core/yamux/errors.ts'
+import { toRouteKey } from '../../base/tenants/route-key.ts'
+import { EndpointRegistry } from '../../base/upstreams/registry.ts'
 import { ServiceUpstreams } from './service-upstreams.ts'
 
 const [SITE, DB, WIKI] = ['site', 'db', 'wiki'].map((id) => toRouteKey('', id))

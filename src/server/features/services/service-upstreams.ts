@@ -1,20 +1,20 @@
 import { createHash } from 'node:crypto'
-import type { AgentAnnouncement } from '../../../protocol/agent-announcement.ts'
-import type { AgentFeature } from '../../../protocol/features.ts'
+import type { AgentAnnouncement } from '#core/protocol/agent-announcement.ts'
+import type { AgentFeature } from '#core/protocol/features.ts'
 import {
   DEFINITION_RENEW_MS,
   encodeNetworkHeader,
   type ServiceDefinition,
-} from '../../../protocol/network-header.ts'
-import { encodeTargetHeader } from '../../../protocol/target-header.ts'
-import { parseTarget } from '../../../protocol/target.ts'
-import type { RouteKey } from '../../../cluster/route-key.ts'
-import type { HostPort } from '../../../std/host-port.ts'
-import type { Stream, StreamHandler } from '../../../yamux/session.ts'
-import { toRouteKey, splitRouteKey } from '../../tenants/route-key.ts'
-import { NOOP_STREAM_HANDLER } from '../../upstreams/connection-pin.ts'
-import type { EndpointRegistry } from '../../upstreams/registry.ts'
-import type { LocalUpstream, StreamKind } from '../../upstreams/upstream.ts'
+} from '#core/protocol/network-header.ts'
+import { encodeTargetHeader } from '#core/protocol/target-header.ts'
+import { parseTarget } from '#core/protocol/target.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import type { HostPort } from '#std/host-port.ts'
+import type { Stream, StreamHandler } from '#core/yamux/session.ts'
+import { toRouteKey, splitRouteKey } from '../../base/tenants/route-key.ts'
+import { NOOP_STREAM_HANDLER } from '../../base/upstreams/connection-pin.ts'
+import type { EndpointRegistry } from '../../base/upstreams/registry.ts'
+import type { LocalUpstream, StreamKind } from '../../base/upstreams/upstream.ts'
 import type { NodeServices } from '../feature.ts'
 import {
   getHostSetting,
@@ -34,7 +34,7 @@ export interface ServiceEntry {
    * `network-services` feature support.
    */
   readonly needsHttp: boolean
-  /** The encoded stream headers (protocol/network-header.ts), built on first use. */
+  /** The encoded stream headers (core/protocol/network-header.ts), built on first use. */
   headers?: Readonly<Record<'target' | 'connection' | 'defining' | 'request', Uint8Array>>
   /**
    * True once the service has been changed or deleted. A client that is pinned to one of the old

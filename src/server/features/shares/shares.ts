@@ -4,9 +4,9 @@ import {
   type ListenerBalancingOptions,
   isWeight,
   isPriority,
-} from '../../../protocol/listener-balancing.ts'
-import { DAY_MS } from '../../../std/duration.ts'
-import { shapeValidator } from '../../../std/shape.ts'
+} from '#core/protocol/listener-balancing.ts'
+import { DAY_MS } from '#std/duration.ts'
+import { shapeValidator } from '#std/shape.ts'
 import { WRITE_RESULT_PROPERTIES } from '../../admin/api/property-schemas.ts'
 import { ApiError } from '../../admin/api/api-error.ts'
 import { operation } from '../../admin/api/operation.ts'
@@ -19,7 +19,7 @@ import {
   time,
   formatTimestamp,
 } from '../../admin/api/schema.ts'
-import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
+import { defineRecordKind, recordHandler } from '../../state/records/record-kind.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 
 /**

@@ -1,8 +1,8 @@
-import type { RouteKey } from '../../../cluster/route-key.ts'
-import type { EndpointStatus } from '../../../protocol/node-queries.ts'
-import { admitsAll, findExposure, type Opening } from '../../access/exposure.ts'
-import { NodeExposure } from '../../access/node-exposure.ts'
-import type { AccessMethodName } from '../../access/rules/settings.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import type { EndpointStatus } from '#core/protocol/node-queries.ts'
+import { admitsAll, findExposure, type Opening } from '../../ingress/access/exposure.ts'
+import { NodeExposure } from '../../ingress/access/node-exposure.ts'
+import type { AccessMethodName } from '../../ingress/access/rules/settings.ts'
 import type { NodeServices } from '../feature.ts'
 
 type Access = Pick<EndpointStatus, 'access' | 'access_description'>

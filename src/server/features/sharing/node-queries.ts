@@ -1,11 +1,11 @@
-import { getAccountPrefixes } from '../../../auth/account.ts'
-import { findCredentials } from '../../../auth/credentials.ts'
-import { DENIALS, denyEndpoint, toReplyWithClaim } from '../../../auth/denial.ts'
-import { allowsEndpoint } from '../../../auth/grant.ts'
-import type { Identity } from '../../../auth/port-gate.ts'
-import type { LocalRequest } from '../../../net/edge/local-request.ts'
-import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
-import { hasTls } from '../../../net/tls/settings.ts'
+import { getAccountPrefixes } from '#io/auth/account.ts'
+import { findCredentials } from '#io/auth/credentials.ts'
+import { DENIALS, denyEndpoint, toReplyWithClaim } from '#io/auth/denial.ts'
+import { allowsEndpoint } from '#io/auth/grant.ts'
+import type { Identity } from '#io/auth/port-gate.ts'
+import type { LocalRequest } from '#io/net/edge/local-request.ts'
+import { type LocalReply, requestError } from '#io/net/http/local-reply.ts'
+import { hasTls } from '#io/net/tls/settings.ts'
 import {
   type AccountInfo,
   ENDPOINT_STATUS_ROUTE,
@@ -13,10 +13,10 @@ import {
   LISTED_SHARES_MAX,
   LOGIN_PATH,
   type LoginInfo,
-} from '../../../protocol/node-queries.ts'
-import { defineCall, parseNoBody } from '../../rpc/call.ts'
+} from '#core/protocol/node-queries.ts'
+import { defineCall, parseNoBody } from '../../cluster/rpc/call.ts'
 import type { ServerConfig } from '../../settings.ts'
-import { splitRouteKey } from '../../tenants/route-key.ts'
+import { splitRouteKey } from '../../base/tenants/route-key.ts'
 import { getAgentHosts } from '../../tunnels/agent-host.ts'
 import { decodeEndpointId } from '../../tunnels/handshake.ts'
 import type { QueryRoutes } from '../../tunnels/upstream-port.ts'
@@ -34,7 +34,7 @@ export const PROXY_PORT_CALL = defineCall<null, number>({
   merge: 'primary',
 })
 
-/** Serves the routes of protocol/node-queries.ts, whether or not sharing is enabled. */
+/** Serves the routes of core/protocol/node-queries.ts, whether or not sharing is enabled. */
 export class NodeQueries implements QueryRoutes {
   private readonly node: NodeServices
   private readonly getConfig: () => ServerConfig

@@ -1,6 +1,11 @@
-import { asRouteKey, type RouteKey } from '../../../cluster/route-key.ts'
-import { type CallHandler, createCallHandler, defineCall, parseTextBody } from '../../rpc/call.ts'
-import { gather, reachableIds } from '../../rpc/gather.ts'
+import { asRouteKey, type RouteKey } from '#core/routing-table/route-key.ts'
+import {
+  type CallHandler,
+  createCallHandler,
+  defineCall,
+  parseTextBody,
+} from '../../cluster/rpc/call.ts'
+import { gather, reachableIds } from '../../cluster/rpc/gather.ts'
 import { Tunnel } from '../../tunnels/tunnel.ts'
 import type { NodeServices } from '../feature.ts'
 

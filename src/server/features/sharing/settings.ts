@@ -1,7 +1,7 @@
-import { flag } from '../../../config/schema/number-fields.ts'
-import { section } from '../../../config/schema/section.ts'
-import { text } from '../../../config/schema/text-fields.ts'
-import { isHostOrWildcard } from '../../../std/host-name.ts'
+import { flag } from '#io/config/schema/number-fields.ts'
+import { section } from '#io/config/schema/section.ts'
+import { text } from '#io/config/schema/text-fields.ts'
+import { isHostOrWildcard } from '#std/host-name.ts'
 
 export const sharingSection = section(
   {

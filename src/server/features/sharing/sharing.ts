@@ -1,5 +1,5 @@
-import { SHARING_KEY } from '../../../cluster/node.ts'
-import { createCallHandler } from '../../rpc/call.ts'
+import { SHARING_KEY } from '#core/routing-table/node.ts'
+import { createCallHandler } from '../../cluster/rpc/call.ts'
 import { defineFeature } from '../feature.ts'
 import { NodeQueries, PROXY_PORT_CALL } from './node-queries.ts'
 import { createTunnelAgesHandler } from './replaced-listener.ts'

@@ -1,7 +1,7 @@
-import { hasFixedKeys } from '../../../auth/key-sources.ts'
-import type { AuthConfig } from '../../../auth/settings.ts'
-import { type KeyHolder, type SharedKey, KeyHolderIndex } from '../../../auth/key-holder-index.ts'
-import { type ProblemDetails, PROBLEMS_PER_CODE_MAX } from '../../problems/problem-list.ts'
+import { hasFixedKeys } from '#io/auth/key-sources.ts'
+import type { AuthConfig } from '#io/auth/settings.ts'
+import { type KeyHolder, type SharedKey, KeyHolderIndex } from '#io/auth/key-holder-index.ts'
+import { type ProblemDetails, PROBLEMS_PER_CODE_MAX } from '../../base/problems/problem-list.ts'
 import type { NodeServices } from '../feature.ts'
 
 const CONSEQUENCE = 'a token without a tenant claim is valid for each of them'

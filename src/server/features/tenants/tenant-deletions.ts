@@ -1,11 +1,11 @@
-import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
-import { shapeValidator } from '../../../std/shape.ts'
+import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
+import { shapeValidator } from '#std/shape.ts'
 import { checkPeersSupport } from '../../admin/api/api-error.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
-import { coversPattern } from '../../balancing/endpoint-pattern.ts'
-import type { WriteResult } from '../../records/record-backend.ts'
-import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
-import { displayName } from '../../tenants/route-key.ts'
+import { coversPattern } from '../../ingress/balancing/endpoint-pattern.ts'
+import type { WriteResult } from '../../state/records/record-backend.ts'
+import { defineRecordKind, recordHandler } from '../../state/records/record-kind.ts'
+import { displayName } from '../../base/tenants/route-key.ts'
 import type { NodeServices } from '../feature.ts'
 
 /**

@@ -1,4 +1,4 @@
-import { tenantSection } from '../../../auth/settings.ts'
+import { tenantSection } from '#io/auth/settings.ts'
 import { WRITE_RESULT_PROPERTIES, unknownTenantError } from '../../admin/api/property-schemas.ts'
 import type { ApiError } from '../../admin/api/api-error.ts'
 import { operation } from '../../admin/api/operation.ts'

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { coversHost } from '../../../auth/host-grant.ts'
+import { coversHost } from '#io/auth/host-grant.ts'
 import {
   isAuthEnabled,
   isNonEmpty,
@@ -7,17 +7,21 @@ import {
   validateTenantDomains,
   getTenantDomains,
   tenantSection,
-} from '../../../auth/settings.ts'
-import { ConfigError } from '../../../config/diagnostics/diagnostic.ts'
-import { loadValue } from '../../../config/read/load-config.ts'
-import { oncePerMicrotask } from '../../../net/loop/once-per-microtask.ts'
-import { shapeValidator } from '../../../std/shape.ts'
+} from '#io/auth/settings.ts'
+import { ConfigError } from '#io/config/diagnostics/diagnostic.ts'
+import { loadValue } from '#io/config/read/load-config.ts'
+import { oncePerMicrotask } from '#io/net/loop/once-per-microtask.ts'
+import { shapeValidator } from '#std/shape.ts'
 import { unknownTenantError } from '../../admin/api/property-schemas.ts'
 import { ApiError, checkPeersSupport } from '../../admin/api/api-error.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
 import { unscopedTokenRequired } from '../../admin/api/scoped-access.ts'
-import type { WriteResult } from '../../records/record-backend.ts'
-import { type RecordHandler, defineRecordKind, recordHandler } from '../../records/record-kind.ts'
+import type { WriteResult } from '../../state/records/record-backend.ts'
+import {
+  type RecordHandler,
+  defineRecordKind,
+  recordHandler,
+} from '../../state/records/record-kind.ts'
 import { type NodeServices, type PrimaryServices, defineFeature } from '../feature.ts'
 import { KeyReuseWarnings } from './key-reuse-warnings.ts'
 import { TenantDeletions } from './tenant-deletions.ts'

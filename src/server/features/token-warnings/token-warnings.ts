@@ -1,8 +1,8 @@
-import { EXPIRING_TOKENS_MAX, expiresSoon, type TokenUse } from '../../../auth/expiring-tokens.ts'
-import type { Grant } from '../../../auth/grant.ts'
-import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
-import type { ProblemDetails } from '../../problems/problem-list.ts'
-import { createCallHandler, defineCall, parseNoBody } from '../../rpc/call.ts'
+import { EXPIRING_TOKENS_MAX, expiresSoon, type TokenUse } from '#io/auth/expiring-tokens.ts'
+import type { Grant } from '#io/auth/grant.ts'
+import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
+import type { ProblemDetails } from '../../base/problems/problem-list.ts'
+import { createCallHandler, defineCall, parseNoBody } from '../../cluster/rpc/call.ts'
 import { defineFeature, type NodeServices } from '../feature.ts'
 
 /** How often the primary collects the tokens of tunnels and clients from all processes. */

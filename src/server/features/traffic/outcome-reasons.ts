@@ -1,4 +1,4 @@
-import type { ErrorCause } from '../../../net/http/local-reply.ts'
+import type { ErrorCause } from '#io/net/http/local-reply.ts'
 import {
   formatOutcome,
   type OutcomeCounts,

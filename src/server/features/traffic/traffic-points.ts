@@ -1,6 +1,6 @@
-import type { RouteKey } from '../../../cluster/route-key.ts'
-import { LATENCY_BUCKETS } from '../../../metrics/histogram.ts'
-import { ERROR_CAUSES } from '../../../net/http/local-reply.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import { LATENCY_BUCKETS } from '#io/metrics/histogram.ts'
+import { ERROR_CAUSES } from '#io/net/http/local-reply.ts'
 import { classifyOutcome, type OutcomeCounts } from '../../proxy/request-outcome.ts'
 import { type TrafficPointDocument, WINDOW_MINUTES_MAX } from './traffic-operations.ts'
 

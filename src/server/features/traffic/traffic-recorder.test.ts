@@ -1,6 +1,6 @@
 import { beforeEach, expect, test, vi } from 'vitest'
-import { ClusterTable } from '../../../cluster/cluster-table.ts'
-import { toRouteKey } from '../../tenants/route-key.ts'
+import { ClusterTable } from '#core/routing-table/cluster-table.ts'
+import { toRouteKey } from '../../base/tenants/route-key.ts'
 import { TrafficRecorder, TRACKED_ENDPOINTS_MAX } from './traffic-recorder.ts'
 import { mergeHealthReports, toHealthDocument } from './health-report.ts'
 

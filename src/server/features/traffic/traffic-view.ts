@@ -1,7 +1,12 @@
-import { ANONYMOUS_PREFIX } from '../../../auth/account.ts'
-import { isReservedName } from '../../../std/reserved-name.ts'
-import { type RouteKey, asRouteKey } from '../../../cluster/route-key.ts'
-import { defineCall, parseTextBody, parseNoBody, createCallHandler } from '../../rpc/call.ts'
+import { ANONYMOUS_PREFIX } from '#io/auth/account.ts'
+import { isReservedName } from '#std/reserved-name.ts'
+import { type RouteKey, asRouteKey } from '#core/routing-table/route-key.ts'
+import {
+  defineCall,
+  parseTextBody,
+  parseNoBody,
+  createCallHandler,
+} from '../../cluster/rpc/call.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
   type EndpointHealthDocument,
@@ -11,8 +16,8 @@ import {
   type TrafficReader,
   TRAFFIC_OPERATIONS,
 } from './traffic-operations.ts'
-import { toRouteKey, splitRouteKey } from '../../tenants/route-key.ts'
-import { gather, reachableIds } from '../../rpc/gather.ts'
+import { toRouteKey, splitRouteKey } from '../../base/tenants/route-key.ts'
+import { gather, reachableIds } from '../../cluster/rpc/gather.ts'
 import { type HealthReport, mergeHealthReports, toHealthDocument } from './health-report.ts'
 import { listReasons, type ReasonReport } from './outcome-reasons.ts'
 import {

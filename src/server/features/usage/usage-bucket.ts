@@ -1,4 +1,4 @@
-import { shapeValidator } from '../../../std/shape.ts'
+import { shapeValidator } from '#std/shape.ts'
 import {
   addUsage,
   createUsage,

@@ -1,5 +1,5 @@
-import { shapeValidator } from '../../../std/shape.ts'
-import { defineCall } from '../../rpc/call.ts'
+import { shapeValidator } from '#std/shape.ts'
+import { defineCall } from '../../cluster/rpc/call.ts'
 import { parseHourMs, isNewer, type BucketEntry } from './usage-store.ts'
 
 export interface Period {

@@ -1,9 +1,14 @@
 import { randomBytes } from 'node:crypto'
 import { setImmediate as nextTick } from 'node:timers/promises'
-import { describeError } from '../../../std/errors.ts'
-import { shapeValidator } from '../../../std/shape.ts'
-import { defineCall, parseNoBody, type CallHandler, createCallHandler } from '../../rpc/call.ts'
-import type { DeletedTenants } from '../../tenants/deleted-tenants.ts'
+import { describeError } from '#std/errors.ts'
+import { shapeValidator } from '#std/shape.ts'
+import {
+  defineCall,
+  parseNoBody,
+  type CallHandler,
+  createCallHandler,
+} from '../../cluster/rpc/call.ts'
+import type { DeletedTenants } from '../../base/tenants/deleted-tenants.ts'
 import type { NodeServices } from '../feature.ts'
 import type { UsageMeter } from './usage-meter.ts'
 import { HOUR_MS, type BucketJson } from './usage-bucket.ts'

@@ -10,7 +10,7 @@ import {
   time,
   type InferValue,
 } from '../../admin/api/schema.ts'
-import { parseTime } from '../../../net/parse-time.ts'
+import { parseTime } from '#io/net/parse-time.ts'
 import type { UsageFilter } from './usage-sum.ts'
 
 const countProperties = {

@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promis
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { RecordingLogger } from '../../../../test/support/piko/recording-logger.ts'
+import { RecordingLogger } from '#test/support/piko/recording-logger.ts'
 import { HOUR_MS, type BucketJson } from './usage-bucket.ts'
 import { RETENTION_MS, UsageStore } from './usage-store.ts'
 

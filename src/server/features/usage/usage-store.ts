@@ -1,8 +1,8 @@
 import { mkdir, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Logger } from '../../../log/logger.ts'
-import { describeError, errorCode } from '../../../std/errors.ts'
-import { StateFile } from '../../records/disk/state-file.ts'
+import type { Logger } from '#io/log/logger.ts'
+import { describeError, errorCode } from '#std/errors.ts'
+import { StateFile } from '../../state/records/disk/state-file.ts'
 import { HOUR_MS, parseBucket, computeWeight, type BucketJson } from './usage-bucket.ts'
 
 /** How long usage data is retained. */

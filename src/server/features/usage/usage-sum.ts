@@ -1,6 +1,6 @@
-import type { RouteKey } from '../../../cluster/route-key.ts'
-import type { DeletedTenants } from '../../tenants/deleted-tenants.ts'
-import { toRouteKey } from '../../tenants/route-key.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import type { DeletedTenants } from '../../base/tenants/deleted-tenants.ts'
+import { toRouteKey } from '../../base/tenants/route-key.ts'
 import { iterateRows, type BucketJson } from './usage-bucket.ts'
 import {
   addUsage,

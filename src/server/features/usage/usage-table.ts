@@ -1,5 +1,5 @@
-import { tryParseJson } from '../../../std/shape.ts'
-import type { Database } from '../../database/database.ts'
+import { tryParseJson } from '#std/shape.ts'
+import type { Database } from '../../state/database/database.ts'
 import { HOUR_MS, parseBucket, computeWeight } from './usage-bucket.ts'
 import type { Period, UsageIndex } from './usage-index.ts'
 import { type BucketEntry, type UsageStore, RETENTION_MS, formatHour } from './usage-store.ts'

@@ -1,14 +1,14 @@
-import type { ClusterTable } from '../../../cluster/cluster-table.ts'
+import type { ClusterTable } from '#core/routing-table/cluster-table.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
-import type { Calls } from '../../rpc/call.ts'
+import type { Calls } from '../../cluster/rpc/call.ts'
 import type {
   UsageCountsDocument,
   UsageDocument,
   UsageSearch,
   UsageReader,
 } from './usage-operations.ts'
-import type { DeletedTenants } from '../../tenants/deleted-tenants.ts'
-import { splitRouteKey } from '../../tenants/route-key.ts'
+import type { DeletedTenants } from '../../base/tenants/deleted-tenants.ts'
+import { splitRouteKey } from '../../base/tenants/route-key.ts'
 import { SAVE_INTERVAL_MS } from './usage-replicator.ts'
 import {
   findGaps,
@@ -22,9 +22,14 @@ import { HOUR_MS } from './usage-bucket.ts'
 import { parseHourMs, RETENTION_MS } from './usage-store.ts'
 import { type UsageFilter, UsageSum } from './usage-sum.ts'
 import type { Usage } from './usage-counts.ts'
-import { gather, reachableIds, type GatherResult, type MissingNode } from '../../rpc/gather.ts'
+import {
+  gather,
+  reachableIds,
+  type GatherResult,
+  type MissingNode,
+} from '../../cluster/rpc/gather.ts'
 import { type UsageTable, DATABASE_ID } from './usage-table.ts'
-import { describeError } from '../../../std/errors.ts'
+import { describeError } from '#std/errors.ts'
 
 /**
  * Sums the usage of the whole cluster in two steps. First, all nodes and the database list their

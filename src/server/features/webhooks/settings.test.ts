@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { loadConfig } from '../../../config/read/load-config.ts'
-import { section } from '../../../config/schema/section.ts'
+import { loadConfig } from '#io/config/read/load-config.ts'
+import { section } from '#io/config/schema/section.ts'
 import { webhookItems } from './settings.ts'
 
 const root = section({ webhooks: webhookItems })

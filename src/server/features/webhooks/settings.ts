@@ -1,7 +1,7 @@
-import { withFileVariant } from '../../../config/schema/file-fields.ts'
-import { items, list, section, type ConfigOf } from '../../../config/schema/section.ts'
-import { choice, secret, text, url } from '../../../config/schema/text-fields.ts'
-import { EVENT_PATTERNS } from '../../events/event-filter.ts'
+import { withFileVariant } from '#io/config/schema/file-fields.ts'
+import { items, list, section, type ConfigOf } from '#io/config/schema/section.ts'
+import { choice, secret, text, url } from '#io/config/schema/text-fields.ts'
+import { EVENT_PATTERNS } from '../../base/events/event-filter.ts'
 import { validateSecrets } from './webhook-signature.ts'
 
 const webhookSection = section(

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import type { EventType, PikoEvent } from '../../events/event.ts'
+import type { EventType, PikoEvent } from '../../base/events/event.ts'
 import { WebhookQueue, type DeliveryOutcome } from './webhook-queue.ts'
 
 const MINUTE_MS = 60_000

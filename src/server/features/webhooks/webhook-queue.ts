@@ -1,9 +1,9 @@
-import { assert } from '../../../std/assert.ts'
-import { Backoff } from '../../../std/backoff.ts'
-import { BoundedSet } from '../../../std/bounded-map.ts'
-import type { Random } from '../../../std/prng.ts'
-import { getSequenceNumber, type PikoEvent } from '../../events/event.ts'
-import { sortPerNode, interleave } from '../../events/interleave.ts'
+import { assert } from '#std/assert.ts'
+import { Backoff } from '#std/backoff.ts'
+import { BoundedSet } from '#std/bounded-map.ts'
+import type { Random } from '#std/prng.ts'
+import { getSequenceNumber, type PikoEvent } from '../../base/events/event.ts'
+import { sortPerNode, interleave } from '../../base/events/interleave.ts'
 
 /** The maximum number of queued events per receiver. Beyond it, the oldest are dropped. */
 const QUEUE_LENGTH_MAX = 10_000

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { expect, onTestFinished, test } from 'vitest'
-import { HttpService } from '../../../../test/support/http/http-service.ts'
+import { HttpService } from '#test/support/http/http-service.ts'
 import { classifyResponse, WebhookReceiver } from './webhook-receiver.ts'
 
 const NOON = Date.parse('2026-07-01T12:00:00Z')

@@ -1,10 +1,6 @@
 import type { IncomingMessage } from 'node:http'
-import {
-  createKeepAliveAgent,
-  retryAfterMs,
-  sendRequest,
-} from '../../../net/outbound/http-request.ts'
-import { SocketDialer } from '../../../net/socket/socket-dialer.ts'
+import { createKeepAliveAgent, retryAfterMs, sendRequest } from '#io/net/outbound/http-request.ts'
+import { SocketDialer } from '#io/net/socket/socket-dialer.ts'
 import type { DeliveryOutcome } from './webhook-queue.ts'
 
 /** The response timeout. Standard Webhooks recommends 15 to 30 s. */

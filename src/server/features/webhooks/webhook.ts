@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto'
-import type { Logger } from '../../../log/logger.ts'
-import type { Counter } from '../../../metrics/counter.ts'
-import { describeError } from '../../../std/errors.ts'
-import type { Random } from '../../../std/prng.ts'
-import type { Timers } from '../../../net/loop/timers.ts'
-import { toEventDocument, type PikoEvent } from '../../events/event.ts'
+import type { Logger } from '#io/log/logger.ts'
+import type { Counter } from '#io/metrics/counter.ts'
+import { describeError } from '#std/errors.ts'
+import type { Random } from '#std/prng.ts'
+import type { Timers } from '#io/net/loop/timers.ts'
+import { toEventDocument, type PikoEvent } from '../../base/events/event.ts'
 import type { WebhookConfig } from './settings.ts'
 import {
   WebhookQueue,

@@ -1,4 +1,4 @@
-import { FrameType, Flag, HEADER_BYTES, writeHeader } from '../../../../src/yamux/frame.ts'
+import { FrameType, Flag, HEADER_BYTES, writeHeader } from '#core/yamux/frame.ts'
 import { encodeRaw, OP } from '../../../conformance/raw-frame.ts'
 import type { Row } from '../rows.ts'
 import { hasStatus, sendStrangers } from '../strangers.ts'

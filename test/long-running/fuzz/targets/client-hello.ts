@@ -7,7 +7,7 @@ import {
   ClientHelloReader,
   HELLO_BYTES_MAX,
   HELLO_RECORDS_BYTES_MAX,
-} from '../../../../src/first-bytes/client-hello.ts'
+} from '#core/first-bytes/client-hello.ts'
 import { cuts, damaged, mostly, pieces } from '../damage.ts'
 import { fuzzTarget } from '../fuzz-target.ts'
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import fc from 'fast-check'
-import { readResponse } from '../../../../src/server/features/acme/dns/dns-message.ts'
-import { ChallengeZones } from '../../../../src/server/features/acme/name-server/challenge-zones.ts'
-import { QueryLimits } from '../../../../src/server/features/acme/name-server/query-limits.ts'
+import { readResponse } from '#server/features/acme/dns/dns-message.ts'
+import { ChallengeZones } from '#server/features/acme/name-server/challenge-zones.ts'
+import { QueryLimits } from '#server/features/acme/name-server/query-limits.ts'
 import {
   dnsQuery as write,
   edns,

@@ -4,10 +4,10 @@ import {
   type DecodeResult,
   HeaderDecoder,
   type HeaderListLimits,
-} from '../../../../src/http2/hpack/header-decoder.ts'
-import { HeaderEncoder } from '../../../../src/http2/hpack/header-encoder.ts'
-import { CODE_BITS, CODES, EOS } from '../../../../src/http2/hpack/huffman-code.ts'
-import { STATIC_TABLE } from '../../../../src/http2/hpack/static-table.ts'
+} from '#core/http2/hpack/header-decoder.ts'
+import { HeaderEncoder } from '#core/http2/hpack/header-encoder.ts'
+import { CODE_BITS, CODES, EOS } from '#core/http2/hpack/huffman-code.ts'
+import { STATIC_TABLE } from '#core/http2/hpack/static-table.ts'
 import { blows, mostly, struck } from '../damage.ts'
 import { fuzzTarget } from '../fuzz-target.ts'
 

@@ -1,13 +1,10 @@
 import { deepStrictEqual, ok } from 'node:assert/strict'
 import fc from 'fast-check'
-import { ClientConnection } from '../../../../src/http2/client-connection.ts'
-import { DEFAULT_CONNECTION_CONFIG } from '../../../../src/http2/config.ts'
-import {
-  ServerConnection,
-  type ServerConnectionOwner,
-} from '../../../../src/http2/server-connection.ts'
-import type { Stream, StreamHandler } from '../../../../src/http2/stream/stream.ts'
-import { type Random, seededRandom } from '../../../../src/std/prng.ts'
+import { ClientConnection } from '#core/http2/client-connection.ts'
+import { DEFAULT_CONNECTION_CONFIG } from '#core/http2/config.ts'
+import { ServerConnection, type ServerConnectionOwner } from '#core/http2/server-connection.ts'
+import type { Stream, StreamHandler } from '#core/http2/stream/stream.ts'
+import { type Random, seededRandom } from '#std/prng.ts'
 import { frames, type Http2Field, PREFACE } from '../../../support/http2/http2-frames.ts'
 import {
   rawFrame,

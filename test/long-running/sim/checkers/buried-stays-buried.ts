@@ -1,4 +1,4 @@
-import { compareIncarnations, type Incarnation } from '../../../../src/gossip/incarnation.ts'
+import { compareIncarnations, type Incarnation } from '#core/gossip/incarnation.ts'
 import type { Checker } from '../checker.ts'
 import type { SimProcess } from '../sim-process.ts'
 import type { World } from '../world.ts'

@@ -1,4 +1,4 @@
-import type { Peer } from '../../../../src/gossip/peer.ts'
+import type { Peer } from '#core/gossip/peer.ts'
 import type { Checker } from '../checker.ts'
 import type { History } from '../histories.ts'
 import { Histories } from '../histories.ts'

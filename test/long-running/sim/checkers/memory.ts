@@ -1,4 +1,4 @@
-import { ENTRIES_PER_NODE_MAX, NODES_MAX, TOMBSTONES_MAX } from '../../../../src/gossip/config.ts'
+import { ENTRIES_PER_NODE_MAX, NODES_MAX, TOMBSTONES_MAX } from '#core/gossip/config.ts'
 import type { Checker } from '../checker.ts'
 import type { World } from '../world.ts'
 

@@ -1,4 +1,4 @@
-import type { MembershipEvent } from '../../../../src/gossip/events.ts'
+import type { MembershipEvent } from '#core/gossip/events.ts'
 import type { Checker } from '../checker.ts'
 import type { SimProcess } from '../sim-process.ts'
 import type { World } from '../world.ts'

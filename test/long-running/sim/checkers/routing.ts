@@ -1,5 +1,5 @@
-import { parseCount, parseNodeKey, type ClusterNode } from '../../../../src/cluster/node.ts'
-import type { Peer } from '../../../../src/gossip/peer.ts'
+import { parseCount, parseNodeKey, type ClusterNode } from '#core/routing-table/node.ts'
+import type { Peer } from '#core/gossip/peer.ts'
 import type { Checker } from '../checker.ts'
 import type { SimProcess } from '../sim-process.ts'
 import type { World } from '../world.ts'

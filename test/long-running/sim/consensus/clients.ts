@@ -1,4 +1,4 @@
-import { errorCode } from '../../../../src/std/errors.ts'
+import { errorCode } from '#std/errors.ts'
 import type { Operation } from '../../linearizability/porcupine.ts'
 import type { Cluster } from './cluster.ts'
 import { REGISTER, type VoterNode } from './voter-node.ts'

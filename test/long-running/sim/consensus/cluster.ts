@@ -1,5 +1,5 @@
-import { NodeCallError } from '../../../../src/server/rpc/node-calls.ts'
-import { describeError } from '../../../../src/std/errors.ts'
+import { NodeCallError } from '#server/cluster/rpc/node-calls.ts'
+import { describeError } from '#std/errors.ts'
 import { RecordWorld } from '../records/record-world.ts'
 import { type Host, VoterDisk } from './host.ts'
 import { VoterNode } from './voter-node.ts'

@@ -1,4 +1,4 @@
-import { DAY_MS } from '../../../../src/std/duration.ts'
+import { DAY_MS } from '#std/duration.ts'
 import type { Cluster } from './cluster.ts'
 import { type Host, VoterDisk } from './host.ts'
 

@@ -1,4 +1,4 @@
-import { CoalescedWrites } from '../../../../src/std/serial-queue.ts'
+import { CoalescedWrites } from '#std/serial-queue.ts'
 import { SimDisk } from '../records/sim-disk.ts'
 import type { VoterNode } from './voter-node.ts'
 

@@ -3,8 +3,8 @@ import {
   EXTENDED_RECORDS_DIGEST_KEY,
   type NodeStatus,
   RECORDS_DIGEST_KEY,
-} from '../../../../src/cluster/node.ts'
-import { GOSSIPED_FEATURES } from '../../../../src/protocol/node-announcement.ts'
+} from '#core/routing-table/node.ts'
+import { GOSSIPED_FEATURES } from '#core/protocol/node-announcement.ts'
 import type { Cluster } from './cluster.ts'
 import type { Host } from './host.ts'
 import type { VoterNode } from './voter-node.ts'

@@ -1,35 +1,29 @@
-import { ApiError } from '../../../../src/server/admin/api/api-error.ts'
-import { createCallHandler } from '../../../../src/server/rpc/call.ts'
+import { ApiError } from '#server/admin/api/api-error.ts'
+import { createCallHandler } from '#server/cluster/rpc/call.ts'
 import {
   type AgentRecord,
   getAgentRecord,
   watchAgentRecords,
-} from '../../../../src/server/features/agents/agent-record.ts'
-import type { EnrollmentRequest } from '../../../../src/server/features/agents/enrollment/admission.ts'
-import { AGENT_OPERATIONS } from '../../../../src/server/features/agents/enrollment/agent-operations.ts'
+} from '#server/features/agents/agent-record.ts'
+import type { EnrollmentRequest } from '#server/features/agents/enrollment/admission.ts'
+import { AGENT_OPERATIONS } from '#server/features/agents/enrollment/agent-operations.ts'
 import {
   ENROLLMENT_LEDGER,
   IS_ONLINE_CALL,
-} from '../../../../src/server/features/agents/enrollment/enrollment-ledger.ts'
-import {
-  AGENT_TOMBSTONE,
-  JOIN_KEY,
-} from '../../../../src/server/features/agents/enrollment/join-key.ts'
-import {
-  ENROLL_CALL,
-  Registrar,
-} from '../../../../src/server/features/agents/enrollment/registrar.ts'
+} from '#server/features/agents/enrollment/enrollment-ledger.ts'
+import { AGENT_TOMBSTONE, JOIN_KEY } from '#server/features/agents/enrollment/join-key.ts'
+import { ENROLL_CALL, Registrar } from '#server/features/agents/enrollment/registrar.ts'
 import {
   BACKFILL_INTERVAL_MS,
   RemovalBackfill,
-} from '../../../../src/server/features/agents/enrollment/removal-backfill.ts'
-import { AgentIndex } from '../../../../src/server/features/agents/enrollment/agent-index.ts'
-import type { NodeServices, PrimaryServices } from '../../../../src/server/features/feature.ts'
-import { MemberWatch } from '../../../../src/server/features/nodes/member-watch.ts'
-import type { Consensus } from '../../../../src/server/records/consensus/consensus.ts'
-import { recordHandler } from '../../../../src/server/records/record-kind.ts'
-import type { VoterFile } from '../../../../src/server/records/consensus/voter.ts'
-import { TenantDirectory } from '../../../../src/server/tenants/tenant-directory.ts'
+} from '#server/features/agents/enrollment/removal-backfill.ts'
+import { AgentIndex } from '#server/features/agents/enrollment/agent-index.ts'
+import type { NodeServices, PrimaryServices } from '#server/features/feature.ts'
+import { MemberWatch } from '#server/features/nodes/member-watch.ts'
+import type { Consensus } from '#server/state/records/consensus/consensus.ts'
+import { recordHandler } from '#server/state/records/record-kind.ts'
+import type { VoterFile } from '#server/state/records/consensus/voter.ts'
+import { TenantDirectory } from '#server/base/tenants/tenant-directory.ts'
 import type { Machine, RecordWorld } from '../records/record-world.ts'
 import { SimDisk } from '../records/sim-disk.ts'
 import { type NodeWatch, SimNode } from '../records/sim-node.ts'

@@ -1,5 +1,5 @@
-import type { AgentRecord } from '../../../../src/server/features/agents/agent-record.ts'
-import { getEnrollmentId } from '../../../../src/server/features/agents/enrollment/agent-index.ts'
+import type { AgentRecord } from '#server/features/agents/agent-record.ts'
+import { getEnrollmentId } from '#server/features/agents/enrollment/agent-index.ts'
 import type { RecordWorld } from '../records/record-world.ts'
 import type { AgentWatch, EnrollingNode } from './enrolling-node.ts'
 

@@ -1,11 +1,7 @@
-import {
-  JOIN_KEY,
-  type JoinKey,
-  joinKeyId,
-} from '../../../../src/server/features/agents/enrollment/join-key.ts'
-import { serializeCanonical } from '../../../../src/server/records/store/record.ts'
-import { DAY_MS } from '../../../../src/std/duration.ts'
-import { randomBelow } from '../../../../src/std/prng.ts'
+import { JOIN_KEY, type JoinKey, joinKeyId } from '#server/features/agents/enrollment/join-key.ts'
+import { serializeCanonical } from '#server/state/records/store/record.ts'
+import { DAY_MS } from '#std/duration.ts'
+import { randomBelow } from '#std/prng.ts'
 import { type Machine, RecordWorld } from '../records/record-world.ts'
 import { EnrollingNode, VotingDisk } from './enrolling-node.ts'
 import { EnrollmentChecks } from './enrollment-checks.ts'

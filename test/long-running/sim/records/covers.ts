@@ -1,4 +1,4 @@
-import { supersedes, type SharedRecord } from '../../../../src/server/records/store/record.ts'
+import { supersedes, type SharedRecord } from '#server/state/records/store/record.ts'
 
 /** Whether the records have this version of a record, or a newer one. */
 export function covers(records: readonly SharedRecord[], record: SharedRecord): boolean {

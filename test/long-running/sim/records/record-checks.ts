@@ -1,9 +1,6 @@
-import type { RecordKind } from '../../../../src/server/records/record-kind.ts'
-import {
-  serializeCanonical,
-  type SharedRecord,
-} from '../../../../src/server/records/store/record.ts'
-import { randomBelow } from '../../../../src/std/prng.ts'
+import type { RecordKind } from '#server/state/records/record-kind.ts'
+import { serializeCanonical, type SharedRecord } from '#server/state/records/store/record.ts'
+import { randomBelow } from '#std/prng.ts'
 import { covers } from './covers.ts'
 import type { Machine, RecordWorld } from './record-world.ts'
 import type { SimDisk } from './sim-disk.ts'

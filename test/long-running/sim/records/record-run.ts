@@ -1,4 +1,4 @@
-import { randomBelow } from '../../../../src/std/prng.ts'
+import { randomBelow } from '#std/prng.ts'
 import { EventChecks } from './event-checks.ts'
 import { RecordChecks } from './record-checks.ts'
 import { RecordWorld, type Machine } from './record-world.ts'

@@ -1,12 +1,8 @@
-import {
-  parseProbeResponse,
-  buildProbeRequest,
-  type ProbeResponse,
-} from '../../../../src/gossip/probe.ts'
-import { NodeCallError } from '../../../../src/server/rpc/node-calls.ts'
-import { describeError } from '../../../../src/std/errors.ts'
-import { type Random, randomBelow } from '../../../../src/std/prng.ts'
-import type { Timers } from '../../../../src/net/loop/timers.ts'
+import { parseProbeResponse, buildProbeRequest, type ProbeResponse } from '#core/gossip/probe.ts'
+import { NodeCallError } from '#server/cluster/rpc/node-calls.ts'
+import { describeError } from '#std/errors.ts'
+import { type Random, randomBelow } from '#std/prng.ts'
+import type { Timers } from '#io/net/loop/timers.ts'
 import { World } from '../world.ts'
 import type { SimDisk } from './sim-disk.ts'
 import type { SimNode } from './sim-node.ts'

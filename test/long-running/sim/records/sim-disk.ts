@@ -1,10 +1,7 @@
-import type { PikoEvent } from '../../../../src/server/events/event.ts'
-import type { SavedFile } from '../../../../src/server/features/saved-state.ts'
-import type {
-  SavedRecords,
-  RecordStorage,
-} from '../../../../src/server/records/disk/record-saver.ts'
-import type { SharedRecord } from '../../../../src/server/records/store/record.ts'
+import type { PikoEvent } from '#server/base/events/event.ts'
+import type { SavedFile } from '#server/features/saved-state.ts'
+import type { SavedRecords, RecordStorage } from '#server/state/records/disk/record-saver.ts'
+import type { SharedRecord } from '#server/state/records/store/record.ts'
 
 /**
  * A `state_dir` that outlives its processes. A crash during a write leaves all of it or nothing.

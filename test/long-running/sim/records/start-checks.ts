@@ -1,4 +1,4 @@
-import type { SharedRecord } from '../../../../src/server/records/store/record.ts'
+import type { SharedRecord } from '#server/state/records/store/record.ts'
 import { covers } from './covers.ts'
 import type { RecordWorld } from './record-world.ts'
 import { JOIN_TIMEOUT_MS, type SimNode } from './sim-node.ts'

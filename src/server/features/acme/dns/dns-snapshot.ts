@@ -1,6 +1,6 @@
 import { Resolver } from 'node:dns/promises'
 import { isIP } from 'node:net'
-import { parseHostPort, type HostPort } from '../../../../std/host-port.ts'
+import { parseHostPort, type HostPort } from '#std/host-port.ts'
 import { queryServer, type DnsAnswer, type QueryType } from './query-server.ts'
 
 const DNS_PORT = 53

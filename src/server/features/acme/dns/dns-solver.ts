@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import { SerialQueue } from '../../../../std/serial-queue.ts'
+import { SerialQueue } from '#std/serial-queue.ts'
 import {
   computeTxtValue,
   type Challenge,

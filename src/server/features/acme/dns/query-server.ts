@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { isIPv6 } from 'node:net'
-import type { HostPort } from '../../../../std/host-port.ts'
+import type { HostPort } from '#std/host-port.ts'
 import {
   readName,
   readResponse,

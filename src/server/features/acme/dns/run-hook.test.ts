@@ -4,8 +4,8 @@ import { open } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { describeError } from '../../../../std/errors.ts'
-import { MASK } from '../../../../std/mask-url.ts'
+import { describeError } from '#std/errors.ts'
+import { MASK } from '#std/mask-url.ts'
 import { runHook } from './run-hook.ts'
 
 const shell = (script: string, args: string[] = [], { signal } = new AbortController()) =>

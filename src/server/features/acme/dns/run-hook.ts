@@ -1,7 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { resolve } from 'node:path'
-import { MASK } from '../../../../std/mask-url.ts'
+import { MASK } from '#std/mask-url.ts'
 import { sanitizeLine } from '../protocol/acme-error.ts'
 
 const OUTPUT_LENGTH_MAX = 300

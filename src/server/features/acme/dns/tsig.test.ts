@@ -1,6 +1,6 @@
 import { createHmac } from 'node:crypto'
 import { expect, test } from 'vitest'
-import { SecretText } from '../../../../config/schema/secret-text.ts'
+import { SecretText } from '#io/config/schema/secret-text.ts'
 import {
   RECORD_CLASS,
   readResponse,

@@ -1,5 +1,5 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
-import type { SecretText } from '../../../../config/schema/secret-text.ts'
+import type { SecretText } from '#io/config/schema/secret-text.ts'
 import {
   RECORD_CLASS,
   readName,

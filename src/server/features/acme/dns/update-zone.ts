@@ -1,8 +1,8 @@
 import { randomInt } from 'node:crypto'
 import { connect } from 'node:net'
 import { addAbortSignal } from 'node:stream'
-import { assert } from '../../../../std/assert.ts'
-import { formatHostPort, type HostPort } from '../../../../std/host-port.ts'
+import { assert } from '#std/assert.ts'
+import { formatHostPort, type HostPort } from '#std/host-port.ts'
 import {
   RECORD_CLASS,
   OPCODE,

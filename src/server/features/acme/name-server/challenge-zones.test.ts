@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { dnsQuery, edns, delegated, ZONE } from '../../../../../test/support/tls/dns-queries.ts'
+import { dnsQuery, edns, delegated, ZONE } from '#test/support/tls/dns-queries.ts'
 import { readResponse, RECORD_TYPE } from '../dns/dns-message.ts'
 import { ChallengeZones, MESSAGE_BYTES_MAX, TXT_VALUES_MAX } from './challenge-zones.ts'
 

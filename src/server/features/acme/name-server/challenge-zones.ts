@@ -1,6 +1,6 @@
 // Builds the name server's responses. Sans-I/O: it takes a query and returns a response.
 
-import { BoundedMap } from '../../../../std/bounded-map.ts'
+import { BoundedMap } from '#std/bounded-map.ts'
 import {
   RECORD_CLASS,
   HEADER_BYTES,

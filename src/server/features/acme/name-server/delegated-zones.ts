@@ -1,5 +1,5 @@
-import { formatHostPort } from '../../../../std/host-port.ts'
-import { recordHandler } from '../../../records/record-kind.ts'
+import { formatHostPort } from '#std/host-port.ts'
+import { recordHandler } from '../../../state/records/record-kind.ts'
 import type { ServerConfig } from '../../../settings.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
 import type { CertificatesDocument } from '../certificate-documents.ts'

@@ -2,8 +2,8 @@ import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { dnsQuery, framed, delegated } from '../../../../../test/support/tls/dns-queries.ts'
-import { skipWithout } from '../../../../../test/support/runner/skip-without.ts'
+import { dnsQuery, framed, delegated } from '#test/support/tls/dns-queries.ts'
+import { skipWithout } from '#test/support/runner/skip-without.ts'
 import { CONNECTIONS_MAX, NameServer } from './name-server.ts'
 
 const LOOPBACK = { host: '127.0.0.1', port: 0 }

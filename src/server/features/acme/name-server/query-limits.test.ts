@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { dnsQuery, framed, delegated } from '../../../../../test/support/tls/dns-queries.ts'
+import { dnsQuery, framed, delegated } from '#test/support/tls/dns-queries.ts'
 import { ChallengeZones, MESSAGE_BYTES_MAX } from './challenge-zones.ts'
 import { ANSWERS_PER_SECOND, CONNECTION_QUERIES_MAX, QUERIES_PER_SECOND } from './query-limits.ts'
 import { QueryLimits } from './query-limits.ts'

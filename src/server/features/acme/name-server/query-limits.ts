@@ -1,6 +1,6 @@
 // Rate limits for the name server. Sans-I/O: it takes bytes and `nowMs`, and returns bytes.
 
-import { WindowCounter } from '../../../../std/window-counter.ts'
+import { WindowCounter } from '#std/window-counter.ts'
 import { writeUint16s } from '../dns/dns-message.ts'
 import { MESSAGE_BYTES_MAX, type ChallengeZones } from './challenge-zones.ts'
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { DAY_MS } from '../../../../std/duration.ts'
+import { DAY_MS } from '#std/duration.ts'
 import { getRateLimitWarnings } from './certificate-admin.ts'
 
 const NOW_MS = 100 * DAY_MS

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { DAY_MS } from '../../../../std/duration.ts'
+import { DAY_MS } from '#std/duration.ts'
 import { AcmeError } from '../protocol/acme-error.ts'
 import { resetProgressAfterIssuance, getRetryDelayMs } from './schedule.ts'
 import { toDnsUpdate } from './dns-retry.ts'

@@ -1,9 +1,9 @@
 // Computes the retry backoff and the new order state after a failed certificate order. Pure
 // functions: no clock and no I/O.
 
-import { exponentialDelayMs } from '../../../../std/backoff.ts'
-import { DAY_MS } from '../../../../std/duration.ts'
-import { describeError } from '../../../../std/errors.ts'
+import { exponentialDelayMs } from '#std/backoff.ts'
+import { DAY_MS } from '#std/duration.ts'
+import { describeError } from '#std/errors.ts'
 import { AcmeError, isPermanent, type AcmeErrorCode } from '../protocol/acme-error.ts'
 import type { OrderProgress } from '../records.ts'
 import { planValidationRetry } from './dns-retry.ts'

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { SYSTEM_TIMERS } from '../../../../net/loop/timers.ts'
+import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
 import { LEASE_TTL_MS, OrderLease } from './order-lease.ts'
 
 function leaseOf(acquireLease) {

@@ -1,5 +1,5 @@
-import type { Timers } from '../../../../net/loop/timers.ts'
-import type { RecordStore } from '../../../records/record-store.ts'
+import type { Timers } from '#io/net/loop/timers.ts'
+import type { RecordStore } from '../../../state/records/record-store.ts'
 
 const LEASE_NAME = 'acme'
 

@@ -1,8 +1,8 @@
-import { parseAccountName } from '../../../../auth/account.ts'
-import { getTenantDomains } from '../../../../auth/settings.ts'
+import { parseAccountName } from '#io/auth/account.ts'
+import { getTenantDomains } from '#io/auth/settings.ts'
 import { formatTimestamp } from '../../../admin/api/schema.ts'
-import type { ListedCertificate, Validity } from '../../../certificates/certificate-list.ts'
-import { LABEL_PLACEHOLDER } from '../../../hosts/host-settings.ts'
+import type { ListedCertificate, Validity } from '../../../ingress/certificates/certificate-list.ts'
+import { LABEL_PLACEHOLDER } from '../../../ingress/hosts/host-settings.ts'
 import type { CertificateDocument, CertificateState } from '../certificate-documents.ts'
 import { CERTIFICATE_RECORD, PROGRESS_RECORD } from '../records.ts'
 import { getOrderDueAtMs, type HostCertificateStatus } from './schedule.ts'
@@ -14,7 +14,7 @@ import {
   type PortName,
 } from './wanted-names.ts'
 import { WeeklyBudget, type Deferral } from './weekly-budget.ts'
-import { getRegisteredDomain } from '../../../../std/host-name.ts'
+import { getRegisteredDomain } from '#std/host-name.ts'
 
 /**
  * How many times a host name's first order may fail before a problem is reported. This gives every

@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
-import { reachableIds } from '../../../rpc/gather.ts'
-import { describeError } from '../../../../std/errors.ts'
+import { reachableIds } from '../../../cluster/rpc/gather.ts'
+import { describeError } from '#std/errors.ts'
 import type { NodeServices } from '../../feature.ts'
 import { HAS_CHALLENGE_CALL } from '../calls.ts'
 import type { Challenge, ChallengeSolver } from '../protocol/challenge-solver.ts'

@@ -1,8 +1,8 @@
 // Computes when the next certificate order for a host name is due. Pure functions: no clock and no
 // I/O. All times are Unix time in ms.
 
-import { exponentialDelayMs } from '../../../../std/backoff.ts'
-import { DAY_MS } from '../../../../std/duration.ts'
+import { exponentialDelayMs } from '#std/backoff.ts'
+import { DAY_MS } from '#std/duration.ts'
 import type { OrderProgress, StoredCertificate } from '../records.ts'
 
 const MINUTE_MS = 60_000

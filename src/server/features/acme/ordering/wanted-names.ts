@@ -1,17 +1,17 @@
 import { domainToUnicode } from 'node:url'
-import { parseAccountName } from '../../../../auth/account.ts'
-import { getTenantDomains } from '../../../../auth/settings.ts'
-import type { ClusterTable } from '../../../../cluster/cluster-table.ts'
-import type { RouteKey } from '../../../../cluster/route-key.ts'
-import { isHostLabel } from '../../../../std/host-label.ts'
-import { normalizeHost } from '../../../../std/host-name.ts'
-import type { TlsPortName as Port } from '../../../certificates/certificate-list.ts'
-import { LABEL_PLACEHOLDER, type HostRule } from '../../../hosts/host-settings.ts'
-import { getCallbackOrigin, hasLogin } from '../../../access/login-settings.ts'
-import type { RecordStore } from '../../../records/record-store.ts'
+import { parseAccountName } from '#io/auth/account.ts'
+import { getTenantDomains } from '#io/auth/settings.ts'
+import type { ClusterTable } from '#core/routing-table/cluster-table.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import { isHostLabel } from '#std/host-label.ts'
+import { normalizeHost } from '#std/host-name.ts'
+import type { TlsPortName as Port } from '../../../ingress/certificates/certificate-list.ts'
+import { LABEL_PLACEHOLDER, type HostRule } from '../../../ingress/hosts/host-settings.ts'
+import { getCallbackOrigin, hasLogin } from '../../../ingress/access/login-settings.ts'
+import type { RecordStore } from '../../../state/records/record-store.ts'
 import type { ServerConfig } from '../../../settings.ts'
-import { splitRouteKey } from '../../../tenants/route-key.ts'
-import type { TenantDirectory } from '../../../tenants/tenant-directory.ts'
+import { splitRouteKey } from '../../../base/tenants/route-key.ts'
+import type { TenantDirectory } from '../../../base/tenants/tenant-directory.ts'
 import type { NodeServices } from '../../feature.ts'
 import {
   CERTIFICATE_RECORD,
@@ -22,7 +22,7 @@ import {
 } from '../records.ts'
 import { canPublishTxt, type ChallengeType } from '../settings.ts'
 import { getRenewalDeadlineMs, computeStatus, type HostCertificateStatus } from './schedule.ts'
-import { isShare, ShareDomain } from '../../../hosts/share-domain.ts'
+import { isShare, ShareDomain } from '../../../ingress/hosts/share-domain.ts'
 
 /** Letters, digits and inner hyphens (RFC 1123 §2.1). CAs reject `_`. */
 const DNS_LABEL = /^(?!-)[a-z\d-]{1,63}(?<!-)$/i

@@ -1,8 +1,8 @@
 import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto'
 import type { FlattenedJWS, JWK, JWSHeaderParameters } from 'jose'
-import type { SecretText } from '../../../../config/schema/secret-text.ts'
-import type { ClientTls } from '../../../../net/tls/client-tls.ts'
-import { shapeValidator } from '../../../../std/shape.ts'
+import type { SecretText } from '#io/config/schema/secret-text.ts'
+import type { ClientTls } from '#io/net/tls/client-tls.ts'
+import { shapeValidator } from '#std/shape.ts'
 import { AcmeError, hasType } from './acme-error.ts'
 import {
   requireSuccess,

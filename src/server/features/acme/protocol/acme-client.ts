@@ -1,5 +1,5 @@
 import { X509Certificate } from 'node:crypto'
-import { isObject, shapeValidator } from '../../../../std/shape.ts'
+import { isObject, shapeValidator } from '#std/shape.ts'
 import { AcmeAccount, type AcmeAccountOptions } from './acme-account.ts'
 import { AcmeError, hasType, isPermanent, sanitizeLine, toAcmeError } from './acme-error.ts'
 import { parseHttpsUrl, parsePageUrl, requireValid, type AcmeResponse } from './acme-transport.ts'

@@ -1,5 +1,5 @@
-import { CodedError } from '../../../../std/errors.ts'
-import { isObject, shapeValidator } from '../../../../std/shape.ts'
+import { CodedError } from '#std/errors.ts'
+import { isObject, shapeValidator } from '#std/shape.ts'
 
 /**
  * The kinds of ACME failure:

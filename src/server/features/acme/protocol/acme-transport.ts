@@ -1,9 +1,9 @@
 import type { IncomingHttpHeaders } from 'node:http'
-import { readText, retryAfterMs, sendRequest } from '../../../../net/outbound/http-request.ts'
-import { networkError } from '../../../../net/outbound/route.ts'
-import type { ClientTls } from '../../../../net/tls/client-tls.ts'
-import { toError } from '../../../../std/errors.ts'
-import { tryParseJson } from '../../../../std/shape.ts'
+import { readText, retryAfterMs, sendRequest } from '#io/net/outbound/http-request.ts'
+import { networkError } from '#io/net/outbound/route.ts'
+import type { ClientTls } from '#io/net/tls/client-tls.ts'
+import { toError } from '#std/errors.ts'
+import { tryParseJson } from '#std/shape.ts'
 import { AcmeError, sanitizeLine, toAcmeError } from './acme-error.ts'
 
 const REQUEST_TIMEOUT_MS = 30_000

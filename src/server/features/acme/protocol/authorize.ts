@@ -1,4 +1,4 @@
-import { isObject, shapeValidator } from '../../../../std/shape.ts'
+import { isObject, shapeValidator } from '#std/shape.ts'
 import type { AcmeAccount } from './acme-account.ts'
 import { AcmeError, sanitizeLine, toAcmeError } from './acme-error.ts'
 import { requireValid, type AcmeResponse } from './acme-transport.ts'

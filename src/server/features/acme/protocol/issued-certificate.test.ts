@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { readCertificate, TestCa } from '../../../../../test/support/tls/certificates.ts'
+import { readCertificate, TestCa } from '#test/support/tls/certificates.ts'
 import { parseIssuedCertificate } from './issued-certificate.ts'
 
 const authority = new TestCa()

@@ -7,7 +7,7 @@ import {
   sign,
   X509Certificate,
 } from 'node:crypto'
-import { DAY_MS } from '../../../../std/duration.ts'
+import { DAY_MS } from '#std/duration.ts'
 
 // Minimal DER encoding and parsing. node:crypto can parse certificates, but cannot create them and
 // does not expose their extensions.

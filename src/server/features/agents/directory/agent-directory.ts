@@ -1,11 +1,11 @@
-import { SYSTEM_TIMERS } from '../../../../net/loop/timers.ts'
-import { describeError } from '../../../../std/errors.ts'
-import { isReservedName } from '../../../../std/reserved-name.ts'
+import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
+import { describeError } from '#std/errors.ts'
+import { isReservedName } from '#std/reserved-name.ts'
 import { formatTimestamp } from '../../../admin/api/schema.ts'
-import { defineCall, createCallHandler } from '../../../rpc/call.ts'
-import { gather } from '../../../rpc/gather.ts'
-import { type Page, type SortKey, paginate } from '../../../rpc/page.ts'
-import { recordHandler } from '../../../records/record-kind.ts'
+import { defineCall, createCallHandler } from '../../../cluster/rpc/call.ts'
+import { gather } from '../../../cluster/rpc/gather.ts'
+import { type Page, type SortKey, paginate } from '../../../cluster/rpc/page.ts'
+import { recordHandler } from '../../../state/records/record-kind.ts'
 import type { Tunnel } from '../../../tunnels/tunnel.ts'
 import {
   type EndpointLabels,

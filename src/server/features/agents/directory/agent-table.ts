@@ -1,4 +1,4 @@
-import type { DeletedTenants } from '../../../tenants/deleted-tenants.ts'
+import type { DeletedTenants } from '../../../base/tenants/deleted-tenants.ts'
 import type { AgentName, AgentRecord } from '../agent-record.ts'
 import type { AgentFeedEntry } from './local-agents.ts'
 import {

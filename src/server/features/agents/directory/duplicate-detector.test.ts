@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { EventBus } from '../../../events/event-bus.ts'
+import { EventBus } from '../../../base/events/event-bus.ts'
 import { AgentTable } from './agent-table.ts'
 import { DuplicateDetector } from './duplicate-detector.ts'
 import { toAgentDirectoryId } from './last-seen.ts'

@@ -1,5 +1,5 @@
-import type { RecordUpdate } from '../../../records/record-kind.ts'
-import type { RecordStore } from '../../../records/record-store.ts'
+import type { RecordUpdate } from '../../../state/records/record-kind.ts'
+import type { RecordStore } from '../../../state/records/record-store.ts'
 import { agentKey } from '../agent-record.ts'
 import type { AgentRow, AgentTable } from './agent-table.ts'
 import { LAST_SEEN, type LastSeen, takeUpToByteLimit, splitAgentDirectoryId } from './last-seen.ts'

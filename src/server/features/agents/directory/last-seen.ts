@@ -1,7 +1,7 @@
-import { sanitizeUpdateStatus } from '../../../../protocol/update-status.ts'
-import type { UpdateStatus } from '../../../../protocol/updates.ts'
-import { shapeValidator } from '../../../../std/shape.ts'
-import { defineRecordKind } from '../../../records/record-kind.ts'
+import { sanitizeUpdateStatus } from '#core/protocol/update-status.ts'
+import type { UpdateStatus } from '#core/protocol/updates.ts'
+import { shapeValidator } from '#std/shape.ts'
+import { defineRecordKind } from '../../../state/records/record-kind.ts'
 import type { AgentName } from '../agent-record.ts'
 
 /** When an agent was last seen, and what its tunnels announced at that time. */

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
-import { parseHostPort } from '../../../../std/host-port.ts'
-import { splitRouteKey } from '../../../tenants/route-key.ts'
+import { parseHostPort } from '#std/host-port.ts'
+import { splitRouteKey } from '../../../base/tenants/route-key.ts'
 import type { Tunnel } from '../../../tunnels/tunnel.ts'
 import { getEnrolledAgent } from '../agent-record.ts'
 import {

@@ -1,5 +1,5 @@
-import { defineCall } from '../../../rpc/call.ts'
-import { splitRouteKey } from '../../../tenants/route-key.ts'
+import { defineCall } from '../../../cluster/rpc/call.ts'
+import { splitRouteKey } from '../../../base/tenants/route-key.ts'
 import type { Tunnel } from '../../../tunnels/tunnel.ts'
 
 /** Whether the latest request on one tunnel reached the service. Sent between nodes. */

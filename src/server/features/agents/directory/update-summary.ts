@@ -1,4 +1,4 @@
-import { compareNaturally } from '../../../../std/natural-order.ts'
+import { compareNaturally } from '#std/natural-order.ts'
 import {
   COHORTS_MAX,
   type FailedDevice,

@@ -1,5 +1,5 @@
-import { matchesEndpointPattern } from '../../../../auth/grant.ts'
-import type { LocalReply, ReplyHeaders } from '../../../../net/http/local-reply.ts'
+import { matchesEndpointPattern } from '#io/auth/grant.ts'
+import type { LocalReply, ReplyHeaders } from '#io/net/http/local-reply.ts'
 import {
   agentKey,
   type AgentRecord,

@@ -4,8 +4,8 @@ import {
   LABEL_CHARACTERS_MAX,
   LABEL_KEY,
   LABELS_MAX,
-} from '../../../../protocol/agent-announcement.ts'
-import { validateEndpointId } from '../../../../net/endpoint-id.ts'
+} from '#core/protocol/agent-announcement.ts'
+import { validateEndpointId } from '#io/net/endpoint-id.ts'
 
 /**
  * The maximum number of endpoint patterns per agent, including shared ones. Limited because every

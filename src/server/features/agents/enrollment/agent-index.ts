@@ -1,5 +1,5 @@
-import type { RecordStore } from '../../../records/record-store.ts'
-import type { TenantDirectory } from '../../../tenants/tenant-directory.ts'
+import type { RecordStore } from '../../../state/records/record-store.ts'
+import type { TenantDirectory } from '../../../base/tenants/tenant-directory.ts'
 import { type AgentRecord, getSharedPatterns, splitAgentKey } from '../agent-record.ts'
 import { EndpointClaims } from './endpoint-claims.ts'
 import { AGENT_TOMBSTONE } from './join-key.ts'

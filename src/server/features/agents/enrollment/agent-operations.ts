@@ -1,4 +1,4 @@
-import { DAY_MS } from '../../../../std/duration.ts'
+import { DAY_MS } from '#std/duration.ts'
 import { WRITE_RESULT_PROPERTIES } from '../../../admin/api/property-schemas.ts'
 import { ApiError, checkPeersSupport } from '../../../admin/api/api-error.ts'
 import { operation } from '../../../admin/api/operation.ts'
@@ -12,8 +12,8 @@ import {
   dictionary,
   text,
 } from '../../../admin/api/schema.ts'
-import type { WriteResult } from '../../../records/record-backend.ts'
-import { RecordError, type RecordErrorCode } from '../../../records/store/record-set.ts'
+import type { WriteResult } from '../../../state/records/record-backend.ts'
+import { RecordError, type RecordErrorCode } from '../../../state/records/store/record-set.ts'
 import type { NodeServices } from '../../feature.ts'
 import {
   AGENT_RECORD,

@@ -1,7 +1,7 @@
-import { DAY_MS } from '../../../../std/duration.ts'
-import { toWriteResult, type WriteResult } from '../../../records/record-backend.ts'
-import type { RecordUpdate } from '../../../records/record-kind.ts'
-import type { RecordStore } from '../../../records/record-store.ts'
+import { DAY_MS } from '#std/duration.ts'
+import { toWriteResult, type WriteResult } from '../../../state/records/record-backend.ts'
+import type { RecordUpdate } from '../../../state/records/record-kind.ts'
+import type { RecordStore } from '../../../state/records/record-store.ts'
 import {
   AGENT_RECORD,
   AGENT_REMOVAL_RECORD,

@@ -1,5 +1,5 @@
-import type { Verdict } from '../../../../auth/jwt-verifier.ts'
-import { unverifiedClaims } from '../../../../net/http/token-claims.ts'
+import type { Verdict } from '#io/auth/jwt-verifier.ts'
+import { unverifiedClaims } from '#io/net/http/token-claims.ts'
 import { agentKey, splitAgentKey } from '../agent-record.ts'
 import type { EnrolledAgent, AgentIndex } from './agent-index.ts'
 import type { Signer, SigningKeys } from './signing-keys.ts'

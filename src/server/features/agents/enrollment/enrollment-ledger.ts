@@ -1,9 +1,9 @@
-import { shapeValidator } from '../../../../std/shape.ts'
-import { defineCall, parseTextBody } from '../../../rpc/call.ts'
-import { gather, reachableIds } from '../../../rpc/gather.ts'
-import { deriveEventId } from '../../../events/event-bus.ts'
-import { defineRecordKind } from '../../../records/record-kind.ts'
-import { RecordError } from '../../../records/store/record-set.ts'
+import { shapeValidator } from '#std/shape.ts'
+import { defineCall, parseTextBody } from '../../../cluster/rpc/call.ts'
+import { gather, reachableIds } from '../../../cluster/rpc/gather.ts'
+import { deriveEventId } from '../../../base/events/event-bus.ts'
+import { defineRecordKind } from '../../../state/records/record-kind.ts'
+import { RecordError } from '../../../state/records/store/record-set.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
 import {
   AGENT_RECORD,

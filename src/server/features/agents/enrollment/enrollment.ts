@@ -1,9 +1,9 @@
-import { matchesEndpointPattern } from '../../../../auth/grant.ts'
-import { oncePerMicrotask } from '../../../../net/loop/once-per-microtask.ts'
-import { describeError } from '../../../../std/errors.ts'
-import { createCallHandler } from '../../../rpc/call.ts'
+import { matchesEndpointPattern } from '#io/auth/grant.ts'
+import { oncePerMicrotask } from '#io/net/loop/once-per-microtask.ts'
+import { describeError } from '#std/errors.ts'
+import { createCallHandler } from '../../../cluster/rpc/call.ts'
 import type { ServerConfig } from '../../../settings.ts'
-import { splitRouteKey } from '../../../tenants/route-key.ts'
+import { splitRouteKey } from '../../../base/tenants/route-key.ts'
 import {
   defineFeature,
   type FeatureComponents,

@@ -1,6 +1,6 @@
-import { AGENT_NAME_RULE, isAgentName } from '../../../../protocol/enrollment.ts'
-import { isAuthEnabled } from '../../../../auth/settings.ts'
-import { DAY_MS, parseDuration } from '../../../../std/duration.ts'
+import { AGENT_NAME_RULE, isAgentName } from '#core/protocol/enrollment.ts'
+import { isAuthEnabled } from '#io/auth/settings.ts'
+import { DAY_MS, parseDuration } from '#std/duration.ts'
 import {
   unknownTenantError,
   withWarning,

@@ -1,4 +1,4 @@
-import { shellQuote } from '../../../../std/shell-quote.ts'
+import { shellQuote } from '#std/shell-quote.ts'
 import { checkPeersSupport } from '../../../admin/api/api-error.ts'
 import type { NodeServices } from '../../feature.ts'
 import { agentKey } from '../agent-record.ts'

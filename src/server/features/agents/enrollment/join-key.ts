@@ -1,7 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto'
-import { shapeValidator } from '../../../../std/shape.ts'
-import { defineRecordKind } from '../../../records/record-kind.ts'
-import type { RecordStore } from '../../../records/record-store.ts'
+import { shapeValidator } from '#std/shape.ts'
+import { defineRecordKind } from '../../../state/records/record-kind.ts'
+import type { RecordStore } from '../../../state/records/record-store.ts'
 
 /** The policies for whether a new key pair may take over the name of an offline agent. */
 export const REENROLL_POLICIES = ['never', 'approve', 'allow'] as const

@@ -1,5 +1,5 @@
-import { isAgentName } from '../../../../protocol/enrollment.ts'
-import { shapeValidator } from '../../../../std/shape.ts'
+import { isAgentName } from '#core/protocol/enrollment.ts'
+import { shapeValidator } from '#std/shape.ts'
 import { areStrings, getSharedPatterns, splitAgentKey } from '../agent-record.ts'
 import type { EnrolledAgent } from './agent-index.ts'
 import { validateAgentAttributes } from './agent-attributes.ts'

@@ -1,7 +1,12 @@
-import { describeError } from '../../../../std/errors.ts'
-import { shapeValidator } from '../../../../std/shape.ts'
-import { type CallHandler, defineCall, createCallHandler, parseNoBody } from '../../../rpc/call.ts'
-import { RecordError } from '../../../records/store/record-set.ts'
+import { describeError } from '#std/errors.ts'
+import { shapeValidator } from '#std/shape.ts'
+import {
+  type CallHandler,
+  defineCall,
+  createCallHandler,
+  parseNoBody,
+} from '../../../cluster/rpc/call.ts'
+import { RecordError } from '../../../state/records/store/record-set.ts'
 import type { ServerConfig } from '../../../settings.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
 import {

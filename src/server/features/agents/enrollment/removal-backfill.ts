@@ -1,4 +1,4 @@
-import type { RecordStore } from '../../../records/record-store.ts'
+import type { RecordStore } from '../../../state/records/record-store.ts'
 import { AGENT_RECORD, type AgentRecord, isRemoved } from '../agent-record.ts'
 import { markRemoved } from './agent-removal.ts'
 

@@ -1,5 +1,5 @@
-import { matchesEndpointPattern } from '../../../../auth/grant.ts'
-import type { RecordStore } from '../../../records/record-store.ts'
+import { matchesEndpointPattern } from '#io/auth/grant.ts'
+import type { RecordStore } from '../../../state/records/record-store.ts'
 import { type AgentRecord, splitAgentKey } from '../agent-record.ts'
 import { JOIN_KEY } from './join-key.ts'
 

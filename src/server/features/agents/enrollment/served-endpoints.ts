@@ -1,7 +1,7 @@
-import type { ClusterTable } from '../../../../cluster/cluster-table.ts'
-import type { RouteKey } from '../../../../cluster/route-key.ts'
-import { BoundedMap } from '../../../../std/bounded-map.ts'
-import { splitRouteKey } from '../../../tenants/route-key.ts'
+import type { ClusterTable } from '#core/routing-table/cluster-table.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import { BoundedMap } from '#std/bounded-map.ts'
+import { splitRouteKey } from '../../../base/tenants/route-key.ts'
 import { EndpointClaims } from './endpoint-claims.ts'
 import { formatClaim, type EnrolledAgent, type AgentIndex } from './agent-index.ts'
 

@@ -1,6 +1,6 @@
 import { jwtVerify } from 'jose'
 import { expect, test } from 'vitest'
-import { TenantDirectory } from '../../../tenants/tenant-directory.ts'
+import { TenantDirectory } from '../../../base/tenants/tenant-directory.ts'
 import { signAgentToken, verifyAgentToken } from './agent-token.ts'
 import { AgentIndex } from './agent-index.ts'
 import { SigningKeys } from './signing-keys.ts'

@@ -1,8 +1,8 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
-import { DAY_MS } from '../../../../std/duration.ts'
-import { shapeValidator } from '../../../../std/shape.ts'
-import { defineRecordKind } from '../../../records/record-kind.ts'
-import type { RecordStore } from '../../../records/record-store.ts'
+import { DAY_MS } from '#std/duration.ts'
+import { shapeValidator } from '#std/shape.ts'
+import { defineRecordKind } from '../../../state/records/record-kind.ts'
+import type { RecordStore } from '../../../state/records/record-store.ts'
 
 /**
  * An HMAC key shared by all nodes, stored under a random ID. The record has no TTL, so the key is

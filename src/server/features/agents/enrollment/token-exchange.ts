@@ -4,15 +4,15 @@ import {
   ENROLLMENT_BYTES_MAX,
   isAgentName,
   buildSignedMessage,
-} from '../../../../protocol/enrollment.ts'
-import { identifyError } from '../../../../protocol/error-strings.ts'
-import type { LocalRequest } from '../../../../net/edge/local-request.ts'
-import { type LocalReply, jsonReply } from '../../../../net/http/local-reply.ts'
-import { BoundedMap } from '../../../../std/bounded-map.ts'
-import { describeError } from '../../../../std/errors.ts'
-import { RepeatFilter } from '../../../../std/repeat-filter.ts'
-import { tryParseJson, shapeValidator } from '../../../../std/shape.ts'
-import { WindowCounter } from '../../../../std/window-counter.ts'
+} from '#core/protocol/enrollment.ts'
+import { identifyError } from '#core/protocol/error-strings.ts'
+import type { LocalRequest } from '#io/net/edge/local-request.ts'
+import { type LocalReply, jsonReply } from '#io/net/http/local-reply.ts'
+import { BoundedMap } from '#std/bounded-map.ts'
+import { describeError } from '#std/errors.ts'
+import { RepeatFilter } from '#std/repeat-filter.ts'
+import { tryParseJson, shapeValidator } from '#std/shape.ts'
+import { WindowCounter } from '#std/window-counter.ts'
 import type { NodeServices } from '../../feature.ts'
 import { splitAgentKey } from '../agent-record.ts'
 import { signAgentToken } from './agent-token.ts'
@@ -41,7 +41,7 @@ const RESULT_LABELS = ['issued', 'pending', 'refused', 'limited', 'unavailable']
 const LOG_INTERVAL_MS = 60_000
 
 /**
- * Serves `/piko/v1/enroll` (see protocol/enrollment.ts for the protocol). A GET returns a
+ * Serves `/piko/v1/enroll` (see core/protocol/enrollment.ts for the protocol). A GET returns a
  * challenge. A POST goes through these checks:
  *
  *     fresh challenge? ─▶ signed? ─▶ key pair enrolled? ─yes─▶ same name? approved? ─▶ token

@@ -1,5 +1,5 @@
-import { clientNetwork } from '../../../../std/client-network.ts'
-import { deriveEventId } from '../../../events/event-bus.ts'
+import { clientNetwork } from '#std/client-network.ts'
+import { deriveEventId } from '../../../base/events/event-bus.ts'
 import type { NodeServices } from '../../feature.ts'
 import {
   CANDIDATE_RECORD,

@@ -1,0 +1,85 @@
+import { isStringArray, shapeValidator } from '#std/shape.ts'
+
+/**
+ * The messages of agent updates. The updater is a separate process that needs no tunnel.
+ *
+ *     updater ── GET UPDATE_PATH?group=<group>, no token ──▶ node     UpdateOffer
+ *     updater ── a file that root owns ──▶ agent ── tunnel ──▶ node   UpdateStatus
+ */
+export const UPDATE_PATH = '/piko/v1/download/update.json'
+export const UPDATE_OFFER_BYTES_MAX = 65_536
+
+/** Tells an installed agent the path of the file with its UpdateStatus. */
+export const UPDATE_STATUS_VARIABLE = 'PIKO_UPDATE_STATUS_FILE'
+
+export const DEFAULT_UPDATE_GROUP = 'default'
+export const UPDATE_GROUP_PATTERN = /^[a-z\d][a-z\d_.-]{0,62}$/
+
+/** Devices can pin different keys, so a build can have several signatures. */
+export const SIGNATURES_MAX = 8
+export const FAILURE_MESSAGE_CHARACTERS_MAX = 200
+/** Each device has a fixed bucket below this number. */
+export const BUCKET_COUNT = 100
+
+/** A device treats all of this as untrusted, except what a signature covers. */
+export interface UpdateOffer {
+  /** The version that the node serves. */
+  readonly version: string
+  /** The signed manifests of that version (io/auth/release-signature.ts). */
+  readonly signatures: readonly string[]
+  /** The share of the group that should install it. 0 if the rollout is paused or absent. */
+  readonly percent: number
+  /** Changes when the operator asks devices to retry a version that failed on them. */
+  readonly attempt: number
+}
+
+export interface UpdateFailure {
+  readonly version: string
+  /** The `attempt` of the offer that failed. */
+  readonly attempt: number
+  /** A short code, such as `signature` or `not-connected`. Later releases may add codes. */
+  readonly reason: string
+  readonly message: string
+}
+
+/** What a device with automatic updates reports about itself. */
+export interface UpdateStatus {
+  readonly group: string
+  readonly bucket: number
+  /** The fingerprints of the pinned keys. */
+  readonly keys: readonly string[]
+  readonly failure?: UpdateFailure | undefined
+}
+
+export function validateUpdateGroup(group: string): string | undefined {
+  if (UPDATE_GROUP_PATTERN.test(group)) return undefined
+  return (
+    'a group has up to 63 lowercase letters, digits, dots, - and _, and starts with a letter ' +
+    'or digit'
+  )
+}
+
+/** Whether a rollout includes a device. Raising the percentage never drops one. */
+export function isSelected(bucket: number, percent: number): boolean {
+  return bucket < percent
+}
+
+const offerShape = shapeValidator({
+  version: 'text',
+  signatures: 'list',
+  percent: 'integer',
+  attempt: 'integer',
+})
+
+export function parseUpdateOffer(json: unknown): UpdateOffer | undefined {
+  const offer = offerShape(json)
+  if (offer === undefined || !isReleaseVersion(offer.version)) return undefined
+  const { version, signatures, percent, attempt } = offer
+  const isValid = isStringArray(signatures) && signatures.length <= SIGNATURES_MAX
+  return isValid ? { version, signatures, percent, attempt } : undefined
+}
+
+/** Whether the text is a version such as `1.2.3` or `1.2.3-rc.1`, and so safe in a file name. */
+export function isReleaseVersion(text: string): boolean {
+  return text.length <= 64 && /^\d+\.\d+\.\d+(?:-[\dA-Za-z-]+(?:\.[\dA-Za-z-]+)*)?$/.test(text)
+}

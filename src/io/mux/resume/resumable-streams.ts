@@ -1,0 +1,82 @@
+import type { CoarseTimer } from '../../net/loop/coarse-timer.ts'
+import type { AbortReason } from '#core/resume/abort-reason.ts'
+import type { ResumableOwner, ResumableStream } from '#core/resume/resumable-stream.ts'
+import type { BufferHolderSet } from '#std/receive-budget.ts'
+import type { YamuxError } from '#core/yamux/errors.ts'
+import type { BufferBudget } from '../buffer-budget.ts'
+
+export interface ResumableStreamsOptions {
+  readonly budget: BufferBudget
+  readonly timer: CoarseTimer
+  readonly windowBytesMax: number
+  /** Called when a stream is reset. */
+  readonly onAborted?: (error: YamuxError) => void
+}
+
+/** When unacknowledged bytes fill this much of the budget, all senders are throttled. */
+const RETAINED_FRACTION_MAX = 3 / 4
+
+/** A set of resumable streams. Runs their timers, and charges their buffers to a budget. */
+export class ResumableStreams implements ResumableOwner, BufferHolderSet {
+  readonly windowBytesMax: number
+  bufferedBytes = 0
+  private retainedBytes = 0
+  private readonly options: ResumableStreamsOptions
+  /** Maps each stream to the function that stops its timer. */
+  private readonly streams = new Map<ResumableStream, () => void>()
+
+  constructor(options: ResumableStreamsOptions) {
+    this.options = options
+    this.windowBytesMax = options.windowBytesMax
+    options.budget.register(this)
+  }
+
+  get size(): number {
+    return this.streams.size
+  }
+
+  holders(): ResumableStream[] {
+    return [...this.streams.keys()]
+  }
+
+  /** Resets all streams, so that their other ends do not wait for a resume. */
+  abortAll(reason: AbortReason): void {
+    for (const stream of this.holders()) stream.abort(reason)
+  }
+
+  add(stream: ResumableStream): void {
+    this.streams.set(stream, this.options.timer.add(stream))
+  }
+
+  remove(stream: ResumableStream, error: YamuxError | undefined): void {
+    this.streams.get(stream)?.()
+    this.streams.delete(stream)
+    if (error !== undefined) this.options.onAborted?.(error)
+  }
+
+  defer(callback: () => void): void {
+    queueMicrotask(callback)
+  }
+
+  trackBuffered(retainedChange: number, unreadChange: number): void {
+    const byteCount = retainedChange + unreadChange
+    this.retainedBytes += retainedChange
+    this.bufferedBytes += byteCount
+    this.options.budget.adjustBufferedBytes(byteCount, performance.now())
+  }
+
+  isThrottled(client: string): boolean {
+    const { budget } = this.options
+    return (
+      this.retainedBytes > budget.bytesMax * RETAINED_FRACTION_MAX || budget.isThrottled(client)
+    )
+  }
+
+  growWindow(byteCount: number): boolean {
+    return this.options.budget.grow(byteCount)
+  }
+
+  clockMs(): number {
+    return performance.now()
+  }
+}

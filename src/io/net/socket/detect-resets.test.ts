@@ -1,0 +1,89 @@
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { createInterface } from 'node:readline'
+import { connect as connectTls } from 'node:tls'
+import { expect, onTestFinished, test } from 'vitest'
+import { TestCa } from '#test/support/tls/certificates.ts'
+import { skipTestsIf } from '#test/support/runner/skip-tests-if.ts'
+import { detectResets } from './detect-resets.ts'
+
+const canRun = process.platform === 'linux' && spawnSync('python3', ['-V']).status === 0
+skipTestsIf(canRun ? undefined : 'the reset detection tests need Linux and python3')
+
+const { cert, key } = new TestCa().issue()
+
+/** Accepts one connection. On SIGUSR1, sends "data", runs the given steps and resets it. */
+const PEER = `import signal, socket, ssl, struct, sys
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+steps, *certificate = sys.argv[1:]
+server = socket.create_server(('127.0.0.1', 0))
+print(server.getsockname()[1], flush=True)
+peer = server.accept()[0]
+peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+if certificate:
+  context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+  context.load_cert_chain(*certificate)
+  peer = context.wrap_socket(peer, server_side=True)
+print('ready', flush=True)
+signal.sigwait([signal.SIGUSR1])
+peer.sendall(b'data')
+if 'close_notify' in steps:
+  peer.setblocking(False)
+  try: peer.unwrap()
+  except ssl.SSLWantReadError: pass
+if 'FIN' in steps: socket.socket.shutdown(peer, socket.SHUT_WR)
+peer.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack('ii', 1, 0))
+peer.close()`
+
+/** Blocks the event loop until the peer has exited, so that one poll finds all that it sent. */
+function runPeerToExit({ pid }) {
+  const script = `kill -USR1 ${pid}; until grep -q zombie /proc/${pid}/status; do :; done`
+  spawnSync('sh', ['-c', script])
+}
+
+test.each([
+  ['TCP', 'nothing', 'reading', 'ECONNRESET'],
+  ['TCP', 'nothing', 'paused', 'ECONNRESET'],
+  ['TCP', 'nothing', 'half-closed', 'ECONNRESET'],
+  ['TCP', 'nothing', 'closing', 'ECONNRESET'],
+  ['TCP', 'FIN', 'reading', 'end'],
+  ['TCP', 'FIN', 'paused', 'end'],
+  ['TCP', 'FIN', 'half-closed', 'end'],
+  ['TLS', 'nothing', 'reading', 'ECONNRESET'],
+  ['TLS', 'nothing', 'paused', 'ECONNRESET'],
+  ['TLS', 'nothing', 'half-closed', 'ECONNRESET'],
+  ['TLS', 'nothing', 'closing', 'ECONNRESET'],
+  ['TLS', 'FIN', 'reading', 'end'],
+  ['TLS', 'FIN', 'closing', 'end'],
+  ['TLS', 'close_notify', 'reading', 'end'],
+  ['TLS', 'close_notify', 'paused', 'end'],
+  ['TLS', 'close_notify', 'closing', 'end'],
+])(
+  'detectResets: %s with %s between data and reset, while %s, gives the data and %s',
+  async (protocol, steps, state, expected) => {
+    const isTls = protocol === 'TLS'
+    const peer = spawn('python3', ['-c', PEER, steps, ...(isTls ? [cert, key] : [])])
+    onTestFinished(() => void peer.kill('SIGKILL'))
+    const lines = createInterface(peer.stdout)[Symbol.asyncIterator]()
+    const port = Number((await lines.next()).value)
+    const options = { host: '127.0.0.1', port, allowHalfOpen: true, rejectUnauthorized: false }
+    const socket = isTls ? connectTls(options) : connect(options)
+    onTestFinished(() => void socket.destroy())
+    await Promise.all([once(socket, isTls ? 'secureConnect' : 'connect'), lines.next()])
+    detectResets(socket)
+    let received = ''
+    socket.on('data', (chunk) => (received += chunk))
+    const outcome = once(socket, 'end').then(
+      () => 'end',
+      ({ code }) => code,
+    )
+    if (state === 'half-closed') await once(socket.end(), 'finish')
+    if (state === 'paused') socket.pause()
+    runPeerToExit(peer)
+    if (state === 'closing') socket.end()
+    await once(peer, 'exit')
+    socket.resume()
+    expect([await outcome, received]).toEqual([expected, 'data'])
+  },
+)

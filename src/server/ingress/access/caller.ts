@@ -1,0 +1,54 @@
+import { type CallerSettings, getVerifiedEmail } from '#io/auth/caller-settings.ts'
+import { getAliases, type Claims, getClaimValues } from '#io/auth/claims.ts'
+import type { Revocable } from '#io/auth/revoked-tokens.ts'
+
+/**
+ * The authenticated sender of a request. Values may be any string, since they are escaped for
+ * headers and logs.
+ */
+export interface Caller extends Revocable {
+  /** The token issuer. Undefined for basic auth and forward auth. */
+  readonly issuer?: string | undefined
+  readonly subject: string
+  readonly groups?: readonly string[] | undefined
+  /** Includes at least the claims that access rules refer to. */
+  readonly claims?: Claims | undefined
+}
+
+/** The maximum length of a subject (OpenID Connect Core §2). */
+const NAME_LENGTH_MAX = 255
+
+/** Builds a caller from the verified claims of a login, an access token or any other token. */
+export function callerFromClaims(claims: Claims, settings: CallerSettings): Caller {
+  const { nameClaim, emailClaim, groupsClaim } = settings
+  const { iss, sub, jti, iat } = claims
+  const [name = ''] = nameClaim === '' ? [] : getClaimValues(claims, nameClaim)
+  return {
+    issuer: typeof iss === 'string' && iss.length <= NAME_LENGTH_MAX ? iss : undefined,
+    subject: typeof sub === 'string' ? sub : '',
+    name: name === '' || name.length > NAME_LENGTH_MAX ? undefined : name,
+    email: getVerifiedEmail(claims, settings),
+    groups: getClaimValues(claims, groupsClaim || 'groups'),
+    aliases: getAliases(claims, [nameClaim, emailClaim]),
+    claims,
+    tokenId: typeof jti === 'string' ? jti : undefined,
+    issuedAtMs: typeof iat === 'number' ? iat * 1_000 : 0,
+  }
+}
+
+/**
+ * Returns the values that a rule matches a claim name against. `sub`, `email` and `groups` come
+ * from the caller's normalized properties, all others from the raw claims.
+ */
+export function getCallerValues(caller: Caller, name: string): readonly string[] {
+  switch (name) {
+    case 'sub':
+      return [caller.subject]
+    case 'email':
+      return caller.email === undefined ? [] : [caller.email]
+    case 'groups':
+      return caller.groups ?? []
+    default:
+      return getClaimValues(caller.claims ?? {}, name)
+  }
+}

@@ -1,0 +1,155 @@
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import type { ResumeRefusal, Searcher } from '#io/mux/resume/listener-searches.ts'
+import {
+  CANCEL_BINDING,
+  type ConnectionRef,
+  type ResumeAttempt,
+} from '#io/mux/resume/path-request.ts'
+import { ABORT_REASONS } from '#core/resume/abort-reason.ts'
+import { BoundedMap, BoundedSet } from '#std/bounded-map.ts'
+import { clientNetwork } from '#std/client-network.ts'
+import { bucketDebtMs, chargeBucket } from '#std/token-bucket.ts'
+import type { AccessCheck } from '../../ingress/access/access-check.ts'
+import type { OpenConnections } from '../../ingress/access/open-connections.ts'
+import type { ExceededLimits } from '../../ingress/limits/exceeded-limits.ts'
+import type { FoundPath } from '../../base/upstreams/race-paths.ts'
+import { buildBindings, hashClient } from './resume-binding.ts'
+import type { ResumableRoute, Resumption } from './resumption.ts'
+
+export interface ClientResumesOptions {
+  readonly resumption: Resumption
+  readonly openConnections: Pick<OpenConnections, 'watch'>
+  readonly exceededLimits: Pick<ExceededLimits, 'record'>
+}
+
+/** The burst lets a caller resume all the connections that an agent keeps for it. */
+export const RESUME_RATE = { perSecond: 100, burst: 1_000 } as const
+/** Limits each of the tables below. */
+const ENTRIES_MAX = 10_000
+const CANCEL_TIMEOUT_MS = 3_000
+
+const DISABLED: ResumeRefusal = { refused: 'unavailable', reason: 'stream.resume is off' }
+const RATE_LIMITED: ResumeRefusal = { refused: 'unavailable', reason: 'too many resumes' }
+const TARGET_CHANGED: ResumeRefusal = {
+  refused: 'denied',
+  reason: ABORT_REASONS['target-changed'].text,
+}
+
+/**
+ * Serves clients that support resuming, such as `piko forward`: finds their paths, and cancels
+ * a detached connection at its agent once the connection has lost its access.
+ */
+export class ClientResumes {
+  private readonly options: ClientResumesOptions
+  private readonly rateBuckets = new BoundedMap<string, number>(ENTRIES_MAX)
+  /** Maps the secret of each connection that lost its path here to the function that forgets it. */
+  private readonly detached = new Map<string, () => void>()
+  /** The secrets of detached connections whose network service has changed. */
+  private readonly retargeted = new BoundedSet<string>(ENTRIES_MAX)
+
+  constructor(options: ClientResumesOptions) {
+    this.options = options
+  }
+
+  /** Opens a new path for a resume that access control has admitted. */
+  async findPath(
+    { routeKey, clientIp, rate }: ResumableRoute,
+    check: AccessCheck,
+    { attempt, signal }: { readonly attempt: ResumeAttempt; readonly signal: AbortSignal },
+  ): Promise<FoundPath | ResumeRefusal> {
+    const { router, resumes, timeoutMs } = this.options.resumption
+    if (timeoutMs === 0) return DISABLED
+    if (this.retargeted.has(attempt.secret)) return TARGET_CHANGED
+    const caller = `${hashClient(clientIp, check.request)} ${routeKey}`
+    if (router.isServed(routeKey) && !this.takeToken(clientIp, caller)) return RATE_LIMITED
+    const find = async (binding: string): Promise<FoundPath | ResumeRefusal> =>
+      router.findPath(routeKey, { request: { ...attempt, binding }, clientIp, rate, signal })
+    const { request, destination } = buildBindings(check)
+    let result = await find(destination ?? request)
+    // The connection may have been opened while the cluster had older nodes.
+    if (destination !== undefined && isDenied(result)) result = await find(request)
+    if (isDenied(result)) this.onDenied(routeKey, clientIp, attempt)
+    if ('refused' in result) return result
+    resumes.inc()
+    this.detached.get(attempt.secret)?.()
+    return result
+  }
+
+  /**
+   * Tells the agent that a resume was denied, after which the client gives up. The client may be
+   * unauthenticated, so there is only one attempt.
+   */
+  onDenied(routeKey: RouteKey, clientIp: string, connection: ConnectionRef): void {
+    const network = this.options.resumption.findNetwork(routeKey)
+    if (!this.options.resumption.router.isServed(network) || !this.takeToken(clientIp, '')) return
+    void this.cancel(network, clientIp, connection, AbortSignal.timeout(CANCEL_TIMEOUT_MS))
+  }
+
+  /** Watches the access of a connection that has lost its path, for as long as it could resume. */
+  onDetached(check: AccessCheck, connection: ConnectionRef): void {
+    const { resumption, openConnections } = this.options
+    const { secret, address } = connection
+    this.detached.get(secret)?.()
+    if (this.detached.size >= ENTRIES_MAX) return
+    const endpoint = resumption.findNetwork(check.routeKey)
+    let search: AbortController | undefined
+    const stopWatching = openConnections.watch(check, ({ abortReason }) => {
+      if (abortReason === 'target-changed') this.retargeted.add(secret)
+      const { signal } = (search = new AbortController())
+      const searcher: Searcher = {
+        isSearching: true,
+        attempt: async (attemptSignal) =>
+          this.cancel(endpoint, check.clientAddress, connection, attemptSignal),
+        onProbeFailed: ({ isGone }) => (isGone ? forget() : undefined),
+      }
+      void resumption.searches.run({ endpoint, address }, searcher, signal)
+    })
+    const forget = (): void => {
+      clearTimeout(timer)
+      stopWatching()
+      search?.abort()
+      this.detached.delete(secret)
+    }
+    const timer = setTimeout(forget, resumption.timeoutMs).unref()
+    this.detached.set(secret, forget)
+  }
+
+  /** Makes sure that an abort by the client or this node reaches the agent. */
+  onAbortSent(check: AccessCheck, { address, secret }: ConnectionRef, resetCode: number): void {
+    const { resumption } = this.options
+    const { binding = '' } = resumption.buildBoundOffer(check) ?? {}
+    const [endpoint, clientIp] = [resumption.findNetwork(check.routeKey), check.clientAddress]
+    resumption.abortRetries.add({ endpoint, address, secret, binding, clientIp, resetCode })
+  }
+
+  /** An agent that receives the cancellation responds with a denial. */
+  private async cancel(
+    routeKey: RouteKey,
+    clientIp: string,
+    { address, secret }: ConnectionRef,
+    signal: AbortSignal,
+  ): Promise<ResumeRefusal | undefined> {
+    const request = { address, secret, attempt: 0, binding: CANCEL_BINDING }
+    const { router } = this.options.resumption
+    const result = await router.findPath(routeKey, { request, clientIp, signal })
+    if ('refused' in result) return result
+    result.stream.reset()
+    return undefined
+  }
+
+  private takeToken(clientIp: string, caller: string): boolean {
+    const key = `${clientNetwork(clientIp)} ${caller}`
+    const [nowMs, bucket] = [performance.now(), this.rateBuckets.get(key)]
+    const costMs = 1_000 / RESUME_RATE.perSecond
+    if (bucketDebtMs(bucket, nowMs) >= RESUME_RATE.burst * costMs) {
+      this.options.exceededLimits.record('resumes', clientIp)
+      return false
+    }
+    this.rateBuckets.set(key, chargeBucket(bucket, costMs, nowMs))
+    return true
+  }
+}
+
+function isDenied(result: FoundPath | ResumeRefusal): boolean {
+  return 'refused' in result && result.refused === 'denied'
+}
