@@ -104,7 +104,7 @@ module.exports = {
       'settings-know-no-log',
       'Settings are loaded before logging starts, so config must not import runtime modules.',
       { path: inside('io/config'), pathNot: TESTS },
-      { path: inside(...under('io', 'log net metrics auth tracing')) },
+      { path: inside(...under('io', 'log net metrics auth tracing release')) },
     ),
     forbid(
       'sdk-is-light',
@@ -122,13 +122,32 @@ module.exports = {
       'server-is-alone',
       'The server must not import its clients.',
       { path: inside('server') },
-      { path: inside('sdk', 'agent', 'forward', 'bench', 'cli') },
+      { path: inside('sdk', 'agent', 'forward', 'bench', 'installer', 'cli') },
     ),
     forbid(
       'programs-below-cli',
       'Programs built on the SDK must not import the server or the CLI.',
       { path: inside('agent', 'forward', 'bench') },
-      { path: inside('server', 'cli') },
+      { path: inside('server', 'installer', 'cli') },
+    ),
+    forbid(
+      'installer-below-cli',
+      'The installer must not import the command definitions.',
+      { path: inside('installer'), pathNot: TESTS },
+      { path: inside('cli') },
+    ),
+    forbid(
+      'command-line-only',
+      'Only code that reads a command line or manages a process may use these directories.',
+      {
+        path: '^src/',
+        pathNot: [
+          ...inside('cli', 'installer', 'io/command', 'io/systemd'),
+          '^src/agent/agent-arguments',
+          TESTS,
+        ],
+      },
+      { path: inside('io/command', 'io/systemd') },
     ),
     forbid(
       'features-are-listed',
@@ -145,7 +164,7 @@ module.exports = {
     forbid(
       'features-as-types',
       'The CLI and the dashboard may only import types from features, not code.',
-      { path: '^(src/cli|dashboard)/' },
+      { path: '^(src/(cli|installer)|dashboard)/' },
       { path: inside('server/features'), dependencyTypesNot: ['type-only'] },
     ),
     forbid(
@@ -179,8 +198,8 @@ module.exports = {
     ),
     forbid(
       'yaml-in-config',
-      'Only config and the CLI may import the YAML library.',
-      { pathNot: '^src/(io/config|cli)/' },
+      'Only config, the CLI and the installer may import the YAML library.',
+      { pathNot: '^src/(io/config|cli|installer)/' },
       { path: 'node_modules/yaml/' },
     ),
     forbid(

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { DENIALS } from '#io/auth/denial.ts'
+import { DENIALS } from '#io/auth/gates/denial.ts'
 import { ERROR_REPLIES } from '#io/net/http/local-reply.ts'
 
 /** The list of errors in the documents, compared with the program in both directions. */

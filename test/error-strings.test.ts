@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { DENIALS } from '#io/auth/denial.ts'
+import { DENIALS } from '#io/auth/gates/denial.ts'
 import { ERROR_REPLIES } from '#io/net/http/local-reply.ts'
 import { GOSSIP_PORT_RESPONSE, wrongPortResponse } from '#io/net/http/port-routes.ts'
 import { identifyError, readServerError } from '#core/protocol/error-strings.ts'

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { SERVER_SERVICE_NAMES } from '#cli/install/service-names.ts'
-import { generateUnitFile } from '#cli/install/unit-file.ts'
+import { SERVER_SERVICE_NAMES } from '#installer/install/service-names.ts'
+import { generateUnitFile } from '#installer/install/unit-file.ts'
 
 /** The files for service managers: none of them ends Piko, or gives up on it. */
 

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import type { RolloutDocument } from '#server/features/downloads/rollout-documents.ts'
+import type { RolloutDocument } from '#server/features/releases/rollouts/rollout-documents.ts'
 import { useDocument } from '../app.ts'
 import { type Column, DataTable } from '../parts/data-table.tsx'
 import { formatCount } from '../parts/quantities.ts'

@@ -1,4 +1,4 @@
-import type { Command } from '#cli/command.ts'
+import type { Command } from '#io/command/command.ts'
 import { loadAllCommands } from '#cli/commands.ts'
 import { getCommandPaths } from '#cli/find-command.ts'
 import { HELP_GROUPS } from '#cli/help.ts'

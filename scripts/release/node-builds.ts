@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { LINUX_NODE } from '#std/linux-node.ts'
+import { LINUX_NODE } from '#io/release/linux-node.ts'
 import { captureOutput } from './tools.ts'
 
 export type Platform = 'linux' | 'darwin' | 'win'

@@ -1,4 +1,4 @@
-import type { Command } from './command.ts'
+import type { Command } from '#io/command/command.ts'
 import { beginsWith } from './find-command.ts'
 
 /**

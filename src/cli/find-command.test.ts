@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { Command } from './command.ts'
+import type { Command } from '#io/command/command.ts'
 import { findCommand } from './find-command.ts'
 
 function command(...spellings: readonly string[]): Command {

@@ -1,4 +1,4 @@
-import type { Command } from './command.ts'
+import type { Command } from '#io/command/command.ts'
 
 /** The result of matching the leading words of a command line. */
 export type CommandMatch =

@@ -2,7 +2,7 @@ import { execFileSync, spawn } from 'node:child_process'
 import { isSea } from 'node:sea'
 import { getHeapStatistics } from 'node:v8'
 import { getInheritedDescriptors } from '#io/net/socket/inherited-sockets.ts'
-import { getNotifyCommand } from './notify-command.ts'
+import { getNotifyCommand } from '#io/systemd/notify-command.ts'
 
 const MIB = 1_048_576
 

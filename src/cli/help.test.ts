@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { classifyFlags, listFlags } from '#io/config/read/flag-help.ts'
-import type { CommandContext } from './command.ts'
+import type { CommandContext } from '#io/command/command.ts'
 import { loadAllCommands } from './commands.ts'
 import { getCommandPaths } from './find-command.ts'
 import { HELP_GROUPS, printHelp } from './help.ts'

@@ -1,9 +1,9 @@
 import { formatBasicFlagHelp, formatFlagHelp } from '#io/config/read/flag-help.ts'
 import { COLUMNS, wrapText } from '#io/config/describe/wrap.ts'
 import { colorizeHelp } from './colors.ts'
-import type { Command, CommandContext } from './command.ts'
+import type { Command, CommandContext } from '#io/command/command.ts'
 import { beginsWith, areWordsEqual, getCommandPaths } from './find-command.ts'
-import { formatUsage } from './usage.ts'
+import { formatUsage } from '#io/command/usage.ts'
 
 /** The rows of `piko --help` by group. Each row names one or more nouns and says what they do. */
 export const HELP_GROUPS: Readonly<Record<string, Readonly<Record<string, string>>>> = {

@@ -1,7 +1,7 @@
 import { findClosestMatch } from '#io/config/diagnostics/nearest.ts'
-import type { Command } from './command.ts'
+import type { Command } from '#io/command/command.ts'
 import { findCommand, getCommandPaths } from './find-command.ts'
-import { UsageError } from './usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 
 const VERB_ALIASES = new Map([
   ['ls', 'list'],

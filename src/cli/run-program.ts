@@ -10,10 +10,10 @@ import type { ProcessLog } from '#io/log/json-logger.ts'
 import type { Logger } from '#io/log/logger.ts'
 import type { Metrics } from '#io/metrics/metrics.ts'
 import { describeError } from '#std/errors.ts'
-import type { CommandContext } from './command.ts'
-import { ExitCode } from './exit-code.ts'
+import type { CommandContext } from '#io/command/command.ts'
+import { ExitCode } from '#io/command/exit-code.ts'
 import { fitHeapToContainer } from './heap-limit.ts'
-import { formatStatus, type ProgramStatus } from './service-status.ts'
+import { formatStatus, type ProgramStatus } from '#io/systemd/service-status.ts'
 import type { StateDirLock } from './state-dir-lock.ts'
 import { isInteractiveStop, type StopSignal, waitForStopSignal } from './stop-signal.ts'
 import type { StopOptions } from '#io/net/loop/serving-drain.ts'
@@ -170,7 +170,7 @@ async function serve<Root extends Section, Config extends { readonly log: LogCon
   if (earlySignal !== undefined) return exitDuringStartup(earlySignal, log.logger)
   onSighup(() => void reloader.reload({ signal: 'SIGHUP' }))
   if (options.context.env['NOTIFY_SOCKET'] !== undefined) {
-    const { notifySystemd } = await import('./notify-systemd.ts')
+    const { notifySystemd } = await import('#io/systemd/notify-systemd.ts')
     const isAgent = 'connect' in options.config
     const isPending = (): boolean => !reloader.lastReloadSucceeded || reloader.needsRestart
     void notifySystemd(() => formatStatus(program, isAgent && isPending()), log.logger)

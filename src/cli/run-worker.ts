@@ -2,7 +2,7 @@ import { isSea } from 'node:sea'
 import { setTimeout as wait } from 'node:timers/promises'
 import { getHeapStatistics } from 'node:v8'
 import type { WorkerProgram } from '#io/workers/worker-process.ts'
-import { ExitCode } from './exit-code.ts'
+import { ExitCode } from '#io/command/exit-code.ts'
 import { abortOnCrash, RESET_FLUSH_MS } from './forced-exit.ts'
 import { computeWorkerHeapLimitMib } from './heap-limit.ts'
 

@@ -1,11 +1,11 @@
 import { formatDiagnostics } from '#io/config/diagnostics/format-diagnostics.ts'
 import { ConfigError } from '#io/config/diagnostics/diagnostic.ts'
 import { describeError } from '#std/errors.ts'
-import type { CommandContext } from './command.ts'
+import type { CommandContext } from '#io/command/command.ts'
 import { loadAllCommands, loadMatchingCommands } from './commands.ts'
-import { ExitCode, toExitCode } from './exit-code.ts'
+import { ExitCode, toExitCode } from '#io/command/exit-code.ts'
 import { findCommand } from './find-command.ts'
-import { UsageError } from './usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 import { escapeControls } from '#std/terminal-text.ts'
 
 /** Runs `piko` with the given arguments and resolves with the exit code. Never throws. */

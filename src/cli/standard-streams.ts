@@ -1,6 +1,6 @@
 import type { Writable } from 'node:stream'
 import { describeError, errorCode } from '#std/errors.ts'
-import { ExitCode } from './exit-code.ts'
+import { ExitCode } from '#io/command/exit-code.ts'
 
 /**
  * Error codes that mean the reader closed the pipe or socket, as `head` does. This is not a

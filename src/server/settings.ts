@@ -3,7 +3,7 @@ import {
   validateDownloads,
   downloadsSection,
   getDownloadWarnings,
-} from './features/downloads/settings.ts'
+} from './features/releases/downloads/settings.ts'
 import { eventsSection } from './features/event-feed/settings.ts'
 import { sharingSection } from './features/sharing/settings.ts'
 import { clusterSection } from './cluster/membership/settings.ts'

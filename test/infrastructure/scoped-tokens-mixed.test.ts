@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { buildScopedAdminClaim } from '#io/auth/admin-scopes.ts'
+import { buildScopedAdminClaim } from '#io/auth/tokens/admin-scopes.ts'
 import { Build } from '../releases/build.ts'
 import { releases } from '../releases/releases.ts'
 import { makeSigningKey, signToken } from '../support/auth/token-keys.ts'

@@ -44,7 +44,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'install-script-without-tls',
-    file: 'src/server/features/downloads/downloads.ts',
+    file: 'src/server/features/releases/downloads/downloads.ts',
     search: 'if (!client.isSecure) {',
     replace: 'if (false) {',
     why: 'A script for root travels where others can change it.',
@@ -148,7 +148,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'domain-matches-by-its-end',
-    file: 'src/io/auth/claims.ts',
+    file: 'src/io/auth/tokens/claims.ts',
     search: "address.indexOf('@')",
     replace: "address.lastIndexOf('@')",
     why: 'An address of another domain that ends in @example.com is admitted.',

@@ -36,11 +36,11 @@ export const ACME_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'one-tcp-upstream-decides',
-    file: 'src/server/tunnels/tcp-endpoint-advertiser.ts',
+    file: 'src/server/tunnels/advertising/tcp-endpoint-advertiser.ts',
     search: 'upstreams.every(',
     replace: 'upstreams.some(',
     why: 'One TCP agent keeps the HTTP agents of its endpoint from a certificate.',
-    tests: ['src/server/tunnels/tcp-endpoint-advertiser.test.ts'],
+    tests: ['src/server/tunnels/advertising/tcp-endpoint-advertiser.test.ts'],
   },
   {
     name: 'one-tcp-worker-decides',

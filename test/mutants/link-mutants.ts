@@ -6,7 +6,7 @@ const tests = ['test/system/access/share-links.test.ts']
 export const LINK_MUTANTS: readonly Mutant[] = [
   {
     name: 'link-is-bearer-token',
-    file: 'src/io/auth/port-gate.ts',
+    file: 'src/io/auth/gates/port-gate.ts',
     search: 'outcome.grant?.link === undefined',
     replace: 'true',
     why: 'Whoever has a link reads the admin port and opens TCP connections.',
@@ -14,7 +14,7 @@ export const LINK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'any-token-is-link',
-    file: 'src/io/auth/proxy-gate.ts',
+    file: 'src/io/auth/gates/proxy-gate.ts',
     search: 'grant.link !== normalizeHost(host)',
     replace: 'false',
     why: 'Ordinary tokens work in URLs, and links at any host.',
@@ -22,7 +22,7 @@ export const LINK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'link-outlives-key',
-    file: 'src/io/auth/revoked-tokens.ts',
+    file: 'src/io/auth/tokens/revoked-tokens.ts',
     search: 'grant.keyLease?.isWithdrawn === true',
     replace: 'false',
     why: 'The WebSockets of forged links stay open after the leaked key was removed.',

@@ -44,11 +44,11 @@ export const LOGIN_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'metadata-of-any-issuer',
-    file: 'src/io/auth/issuer-metadata.ts',
+    file: 'src/io/auth/keys/issuer-metadata.ts',
     search: 'getIssuerVariants(href).includes(new URL(actual).href)',
     replace: 'true',
     why: 'One issuer passes for another.',
-    tests: ['src/io/auth/issuer-metadata.test.ts'],
+    tests: ['src/io/auth/keys/issuer-metadata.test.ts'],
   },
   {
     name: 'cached-session-valid-anywhere',

@@ -80,7 +80,7 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'resumed-tunnel-ignores-limits',
-    file: 'src/server/tunnels/handshake.ts',
+    file: 'src/server/tunnels/handshake/handshake.ts',
     search: 'this.isDraining || limits.checkLimits(clientIp) !== undefined',
     replace: 'this.isDraining',
     why: 'Tunnels that were silent exceed the limits of the node.',

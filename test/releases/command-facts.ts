@@ -1,4 +1,4 @@
-import type { Command } from '#cli/command.ts'
+import type { Command } from '#io/command/command.ts'
 import type { getChildren, Section } from '#io/config/schema/section.ts'
 import type { Build } from './build.ts'
 

@@ -1,6 +1,6 @@
 import { wrapText } from '#io/config/describe/wrap.ts'
 import { type AuditChanges, formatAuditChanges } from '#server/base/events/admin-action.ts'
-import type { CommandContext } from '../command.ts'
+import type { CommandContext } from '#io/command/command.ts'
 import { formatDetails, indent, toCell } from './details.ts'
 import type { OutputFormat } from './settings.ts'
 import { getWriteWarnings, renderResult, renderStatus } from './status-output.ts'

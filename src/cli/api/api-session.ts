@@ -1,6 +1,6 @@
 import { findClosestMatch } from '#io/config/diagnostics/nearest.ts'
 import type { MissingNode } from '#server/cluster/rpc/gather.ts'
-import type { CommandContext } from '../command.ts'
+import type { CommandContext } from '#io/command/command.ts'
 import { AdminError, type ApiCall, callApi } from './admin-client.ts'
 import type { ApiConfig } from './settings.ts'
 

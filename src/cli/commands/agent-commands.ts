@@ -1,3 +1,4 @@
+import { AGENT_USAGES, checkTcpAddress, parseServices } from '#agent/agent-arguments.ts'
 import type { AgentGroup } from '#agent/agent-group.ts'
 import type { Agent } from '#agent/agent.ts'
 import { createEnrolledAgent } from '#agent/enrollment-settings.ts'
@@ -6,7 +7,6 @@ import type {
   AgentHttpConfig,
   AgentNetworkConfig,
   AgentTcpConfig,
-  Service,
   TcpListenerConfig,
 } from '#agent/settings.ts'
 import {
@@ -20,28 +20,22 @@ import {
   NO_LISTENERS_ERROR,
   fromTcpConfig,
 } from '#agent/settings.ts'
-import {
-  isTcpServiceAddress,
-  parseServiceAddress,
-  SERVICE_ADDRESS_FORMS,
-  TCP_SERVICE_ADDRESS_FORMS,
-} from '#agent/service/service-address.ts'
+import { SERVICE_ADDRESS_FORMS, TCP_SERVICE_ADDRESS_FORMS } from '#agent/service/service-address.ts'
 import type { ConfigDiagnostic } from '#io/config/diagnostics/diagnostic.ts'
 import type { Environment } from '#io/config/read/expand-env.ts'
 import { list, section, type Section } from '#io/config/schema/section.ts'
 import type { Logger } from '#io/log/logger.ts'
 import { loadClientTls } from '#io/net/tls/client-tls-files.ts'
 import { withSectionPrefix } from '#io/net/tls/tls-error.ts'
-import { type Command, defineCommand, type Invocation } from '../command.ts'
+import { type Command, defineCommand, type Invocation } from '#io/command/command.ts'
 import { resolveWorkerCount } from '#io/workers/worker-count.ts'
-import { ExitCode } from '../exit-code.ts'
+import { ExitCode } from '#io/command/exit-code.ts'
 import { type Program, runProgram } from '../run-program.ts'
 import { getWorkerProgram } from '../run-worker.ts'
-import { checkArguments, UsageError, formatUsage } from '../usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 
 const agentStartCommand = defineCommand({
-  words: ['agent', 'start'],
-  arguments: '',
+  ...AGENT_USAGES.start,
   summary: 'Run an agent with the listeners from a configuration file',
   description:
     'Registers every listener in the file and forwards its requests to its service. The ' +
@@ -80,10 +74,9 @@ function withoutNetworkAccess(
 }
 
 const agentHttpCommand = defineCommand({
-  words: ['agent', 'http'],
+  ...AGENT_USAGES.http,
   // Also accept `piko agent <endpoint> <addr>`, the form that Piko's earliest documentation uses.
   aliases: [['agent']],
-  arguments: '[<endpoint> <addr>]',
   summary: 'Register one endpoint for an HTTP service',
   description:
     'Registers the endpoint and forwards its requests to the HTTP service at <addr>: ' +
@@ -115,35 +108,8 @@ const agentHttpCommand = defineCommand({
   },
 })
 
-/** Parses the services from the positional arguments and `--endpoints`. Throws a UsageError. */
-function parseServices(positionals: readonly string[], endpoints: readonly string[]): Service[] {
-  const [endpointId, addr] = positionals
-  const services = endpoints.map((spec) => {
-    const [, id = '', service = ''] = /^([^/]*)\/?(.*)$/.exec(spec) ?? []
-    return { endpointId: id, addr: service }
-  })
-  if (endpointId !== undefined && addr !== undefined) services.unshift({ endpointId, addr })
-  if (services.length === 0) {
-    throw new UsageError(`<endpoint> is missing; usage: ${formatUsage(agentHttpCommand)}`)
-  }
-  const specs = services.map(({ endpointId: id, addr: address }) => `${id}/${address}`)
-  const duplicate = specs.find((service, index) => specs.indexOf(service) !== index)
-  if (duplicate !== undefined) throw new UsageError(`${duplicate} is specified twice`)
-  for (const service of services) {
-    if (service.endpointId === '') throw new UsageError('the endpoint name must not be empty')
-    if (parseServiceAddress(service.addr) !== undefined) continue
-    const problem =
-      service.addr === ''
-        ? `${service.endpointId} has no address (expected <endpoint>/<addr>)`
-        : `${service.addr} is not a valid address`
-    throw new UsageError(`${problem}; use ${SERVICE_ADDRESS_FORMS}`)
-  }
-  return services
-}
-
 const agentTcpCommand = defineCommand({
-  words: ['agent', 'tcp'],
-  arguments: '<endpoint> <addr>',
+  ...AGENT_USAGES.tcp,
   summary: 'Register one endpoint for a TCP service',
   description:
     'Registers the endpoint and forwards its connections to the TCP service at <addr>: ' +
@@ -157,8 +123,7 @@ const agentTcpCommand = defineCommand({
 })
 
 const agentTlsCommand = defineCommand({
-  words: ['agent', 'tls'],
-  arguments: '<endpoint> <addr>',
+  ...AGENT_USAGES.tls,
   summary: 'Register one endpoint for a TLS passthrough service',
   description:
     'Registers the endpoint and forwards TLS connections to the service at <addr>: ' +
@@ -175,8 +140,7 @@ const agentTlsCommand = defineCommand({
 })
 
 const agentNetworkCommand = defineCommand({
-  words: ['agent', 'network'],
-  arguments: '<endpoint>',
+  ...AGENT_USAGES.network,
   summary: 'Register one endpoint that gives access to a network',
   description:
     'Registers the endpoint and forwards each connection to the target it requests, if ' +
@@ -239,18 +203,6 @@ async function runTcpAgent(
     toProgramConfig: toAgentConfig,
     create: createAgent,
   })
-}
-
-function checkTcpAddress(addr: string): void {
-  if (isTcpServiceAddress(addr)) return
-  throw new UsageError(`${addr} is not a valid address; use ${TCP_SERVICE_ADDRESS_FORMS}`)
-}
-
-/** Validates the arguments as `piko agent <kind>` would. Throws a UsageError. */
-export function checkAgentArguments(kind: string, positionals: readonly string[]): void {
-  checkArguments(COMMANDS.find(({ words }) => words[1] === kind) as Command, positionals)
-  if (kind === 'http') parseServices(positionals, [])
-  else if (positionals[1] !== undefined) checkTcpAddress(positionals[1])
 }
 
 /** `env` expands the variables in `allow_limit_file`, if given. */

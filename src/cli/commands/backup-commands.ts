@@ -18,11 +18,11 @@ import {
   encryptBackup,
   findPassphraseMistake,
 } from '../backup/sealed-backup.ts'
-import type { Command, CommandContext } from '../command.ts'
+import type { Command, CommandContext } from '#io/command/command.ts'
 import { customCommand } from '../api/api-command.ts'
 import { callApi } from '../api/admin-client.ts'
 import type { ApiConfig } from '../api/settings.ts'
-import { UsageError } from '../usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 
 const PASSPHRASE_VARIABLE = 'PIKO_BACKUP_PASSPHRASE'
 const PASSPHRASE_CHARACTERS_MIN = 12

@@ -3,8 +3,8 @@ import { benchHttpConfig } from '#bench/settings.ts'
 import { HttpBench } from '#bench/http-bench.ts'
 import { showProgress } from '#bench/progress-bar.ts'
 import { openLog } from '#io/log/json-logger.ts'
-import { type Command, defineCommand } from '../command.ts'
-import { ExitCode } from '../exit-code.ts'
+import { type Command, defineCommand } from '#io/command/command.ts'
+import { ExitCode } from '#io/command/exit-code.ts'
 import { waitForStopSignal } from '../stop-signal.ts'
 
 const benchHttpCommand = defineCommand({

@@ -1,11 +1,11 @@
 import { findClosestMatch } from '#io/config/diagnostics/nearest.ts'
 import { getFlagNames, JSON_FLAG_HELP, listFlags } from '#io/config/read/flag-help.ts'
 import { getShorthands } from '#io/config/read/flags.ts'
-import { definePlainCommand, NO_FLAGS } from '../command.ts'
-import type { Command } from '../command.ts'
-import { ExitCode } from '../exit-code.ts'
+import { definePlainCommand, NO_FLAGS } from '#io/command/command.ts'
+import type { Command } from '#io/command/command.ts'
+import { ExitCode } from '#io/command/exit-code.ts'
 import { beginsWith, getCommandPaths } from '../find-command.ts'
-import { UsageError } from '../usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 import { singleQuote } from '#std/shell-quote.ts'
 
 /**

@@ -11,10 +11,10 @@ import { findClosestMatch } from '#io/config/diagnostics/nearest.ts'
 import { agentConfig } from '#agent/settings.ts'
 import { forwardConfig } from '#forward/settings.ts'
 import { serverConfig } from '#server/settings.ts'
-import { definePlainCommand } from '../command.ts'
-import type { Command } from '../command.ts'
-import { ExitCode } from '../exit-code.ts'
-import { UsageError, formatUsage } from '../usage.ts'
+import { definePlainCommand } from '#io/command/command.ts'
+import type { Command } from '#io/command/command.ts'
+import { ExitCode } from '#io/command/exit-code.ts'
+import { UsageError, formatUsage } from '#io/command/usage.ts'
 
 /** The configuration schema of each program, keyed by its name on the command line. */
 const CONFIG_KINDS: Readonly<Record<string, Section>> = {

@@ -4,14 +4,19 @@ import { flag, integer } from '#io/config/schema/number-fields.ts'
 import { section } from '#io/config/schema/section.ts'
 import { choice, text } from '#io/config/schema/text-fields.ts'
 import { clientTlsSection } from '#io/net/tls/settings.ts'
-import { type Command, type CommandContext, definePlainCommand, NO_FLAGS } from '../command.ts'
+import {
+  type Command,
+  type CommandContext,
+  definePlainCommand,
+  NO_FLAGS,
+} from '#io/command/command.ts'
 import { getCurrentContext, readContexts } from '../contexts/context-file.ts'
 import type { ContextFile, LoginKind, SavedContext } from '../contexts/context-file.ts'
 import { OVERRIDES } from '../contexts/select-login.ts'
 import { updateContexts } from '../contexts/update-contexts.ts'
-import { ExitCode } from '../exit-code.ts'
+import { ExitCode } from '#io/command/exit-code.ts'
 import { renderStatus } from '../api/status-output.ts'
-import { UsageError } from '../usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 
 const NO_CONTEXTS = 'no contexts are saved; run piko login <url>'
 const OPEN_PORT_REMEDY =

@@ -20,11 +20,11 @@ import {
   parseLocalAddress,
   validateProxyAddress,
 } from '#forward/local-address.ts'
-import { type Command, defineCommand } from '../command.ts'
-import { ExitCode } from '../exit-code.ts'
+import { type Command, defineCommand } from '#io/command/command.ts'
+import { ExitCode } from '#io/command/exit-code.ts'
 import { IS_UNDER_NOHUP } from '../terminal-hangup.ts'
 import type { ProgramOptions } from '../run-program.ts'
-import { UsageError } from '../usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 
 const forwardConnectCommand = defineCommand({
   words: ['forward', 'connect'],

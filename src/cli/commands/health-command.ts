@@ -8,8 +8,8 @@ import { ClientTls } from '#io/net/tls/client-tls.ts'
 import { clientTlsSection } from '#io/net/tls/settings.ts'
 import { formatDuration } from '#std/duration.ts'
 import { CodedError, toError } from '#std/errors.ts'
-import { type Command, defineCommand } from '../command.ts'
-import { ExitCode } from '../exit-code.ts'
+import { type Command, defineCommand } from '#io/command/command.ts'
+import { ExitCode } from '#io/command/exit-code.ts'
 import {
   toAdminTarget,
   explainFailure,

@@ -1,10 +1,10 @@
 import { section } from '#io/config/schema/section.ts'
 import { choice } from '#io/config/schema/text-fields.ts'
 import { ApiOutput } from '../api/api-output.ts'
-import { type Command, defineCommand } from '../command.ts'
+import { type Command, defineCommand } from '#io/command/command.ts'
 import { getEndpointLogin } from '../contexts/endpoint-login.ts'
 import { findExpiryWarning } from '../contexts/login-expiry.ts'
-import { ExitCode } from '../exit-code.ts'
+import { ExitCode } from '#io/command/exit-code.ts'
 import { tcpShareConfig } from '../share/settings.ts'
 
 const NOT_LOGGED_IN = "you are not logged in; run piko login <url> with the node's public URL"

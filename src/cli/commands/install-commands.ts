@@ -5,22 +5,25 @@ import { path } from '#io/config/schema/file-fields.ts'
 import { flag, parseBoolean } from '#io/config/schema/number-fields.ts'
 import { type Section, section } from '#io/config/schema/section.ts'
 import { text } from '#io/config/schema/text-fields.ts'
-import { LINUX_NODE } from '#std/linux-node.ts'
+import { LINUX_NODE } from '#io/release/linux-node.ts'
 import { serverConfig } from '#server/settings.ts'
-import type { Command, CommandContext } from '../command.ts'
-import { definePlainCommand, hideSecrets } from '../command.ts'
-import { ExitCode } from '../exit-code.ts'
-import { readAgentWithListener, readAgentWithoutListener } from '../install/change-listeners.ts'
-import { readInstalledAgents } from '../install/installed-agents.ts'
-import { LOCAL_MACHINE as machine } from '../install/machine.ts'
-import { type InstallInvocation, readServerService } from '../install/read-service.ts'
-import { getDetachedArguments, runDetached } from '../install/run-detached.ts'
-import { getAgentServiceNames, SERVER_SERVICE_NAMES } from '../install/service-names.ts'
-import type { Service } from '../install/service-plan.ts'
-import { applySteps, checkSystemd, formatSteps, hasSystemd } from '../install/systemd.ts'
-import { UNIT_DIR } from '../install/unit-file.ts'
-import { updateFlags } from '../install/update-flags.ts'
-import { UsageError } from '../usage.ts'
+import type { Command, CommandContext } from '#io/command/command.ts'
+import { definePlainCommand, hideSecrets } from '#io/command/command.ts'
+import { ExitCode } from '#io/command/exit-code.ts'
+import {
+  readAgentWithListener,
+  readAgentWithoutListener,
+} from '#installer/install/change-listeners.ts'
+import { readInstalledAgents } from '#installer/install/installed-agents.ts'
+import { LOCAL_MACHINE as machine } from '#installer/install/machine.ts'
+import { type InstallInvocation, readServerService } from '#installer/install/read-service.ts'
+import { getDetachedArguments, runDetached } from '#installer/install/run-detached.ts'
+import { getAgentServiceNames, SERVER_SERVICE_NAMES } from '#installer/install/service-names.ts'
+import type { Service } from '#installer/install/service-plan.ts'
+import { applySteps, checkSystemd, formatSteps, hasSystemd } from '#installer/install/systemd.ts'
+import { UNIT_DIR } from '#installer/install/unit-file.ts'
+import { updateFlags } from '#installer/install/update-flags.ts'
+import { UsageError } from '#io/command/usage.ts'
 
 const dryRunFlag = flag({ basic: true, help: 'Print the steps without changing anything.' })
 
@@ -55,7 +58,7 @@ function defineInstallCommand({ flags, root, read, ...helpInfo }: InstallOptions
         cwd: process.cwd(),
         machine,
       })
-      const { runInstall } = await import('../install/run-install.ts')
+      const { runInstall } = await import('#installer/install/run-install.ts')
       return runInstall(service, { argv, isDryRun }, context)
     },
   }
@@ -119,7 +122,7 @@ async function uninstall(
 ): Promise<number> {
   const names = agentName === undefined ? SERVER_SERVICE_NAMES : getAgentServiceNames(agentName)
   if (!isDryRun) checkSystemd()
-  const { planUninstall } = await import('../install/service-plan.ts')
+  const { planUninstall } = await import('#installer/install/service-plan.ts')
   const steps = planUninstall(names, machine)
   if (!isDryRun && getDetachedArguments(context) === undefined) {
     const nameFlags = agentName === undefined ? [] : [`--name=${agentName}`]
@@ -198,7 +201,7 @@ async function removeListener(
       context,
     )
   if (agent.listeners.length === 1) return uninstall(agent.name, isDryRun, context)
-  const { runInstall } = await import('../install/run-install.ts')
+  const { runInstall } = await import('#installer/install/run-install.ts')
   return runInstall(
     readAgentWithoutListener(agent, endpoint, machine),
     { argv: [], isDryRun },
@@ -246,7 +249,7 @@ const upgradeCommand = definePlainCommand({
     const names = getAgentServiceNames(name)
     if (!isCheck && getDetachedArguments(context) === undefined)
       return runDetached(['upgrade', `--name=${name}`, `--automatic=${isAutomatic}`], [], context)
-    const { runUpgrade } = await import('../upgrade/run-upgrade.ts')
+    const { runUpgrade } = await import('#installer/upgrade/run-upgrade.ts')
     return runUpgrade(names, { isCheck, isAutomatic }, context)
   },
 })

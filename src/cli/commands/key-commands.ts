@@ -3,9 +3,9 @@ import { readValueFile } from '#io/config/schema/secret-file.ts'
 import { choice, text } from '#io/config/schema/text-fields.ts'
 import { section } from '#io/config/schema/section.ts'
 import { errorCode } from '#std/errors.ts'
-import { type Command, definePlainCommand } from '../command.ts'
-import { ExitCode } from '../exit-code.ts'
-import { UsageError } from '../usage.ts'
+import { type Command, definePlainCommand } from '#io/command/command.ts'
+import { ExitCode } from '#io/command/exit-code.ts'
+import { UsageError } from '#io/command/usage.ts'
 
 const keyGenerateCommand = definePlainCommand({
   words: ['key', 'generate'],

@@ -6,11 +6,11 @@ import type { ServerOptions } from '#server/server.ts'
 import { serverConfig } from '#server/settings.ts'
 import { formatHostPort } from '#std/host-port.ts'
 import { resolveNodeWorkerCount } from '#io/workers/worker-count.ts'
-import { getActivatedAddresses } from '../activated-addresses.ts'
-import { type Command, type CommandContext, defineCommand } from '../command.ts'
+import { getActivatedAddresses } from '#server/node/activated-addresses.ts'
+import { type Command, type CommandContext, defineCommand } from '#io/command/command.ts'
 import { runProgram } from '../run-program.ts'
 import { getWorkerProgram } from '../run-worker.ts'
-import { UsageError } from '../usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 
 const serverFlags = section({
   dev: flag({

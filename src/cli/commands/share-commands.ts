@@ -11,14 +11,14 @@ import { parseFlags } from '#io/config/read/flags.ts'
 import { loadValue } from '#io/config/read/load-config.ts'
 import { SecretText } from '#io/config/schema/secret-text.ts'
 import type { HostPort } from '#std/host-port.ts'
-import { type Command, defineCommand } from '../command.ts'
+import { type Command, defineCommand } from '#io/command/command.ts'
 import {
   httpShareConfig,
   httpShareFlags,
   tcpShareConfig,
   tcpShareFlags,
 } from '../share/settings.ts'
-import { UsageError } from '../usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 
 /** The value that stands for a `--password` without one. No real argument can contain a NUL. */
 const GENERATE_PASSWORD = '\0generate'

@@ -7,10 +7,10 @@ import {
   createHmacKey,
   parseRsaKey,
   type VerificationKey,
-} from '#io/auth/verification-key.ts'
-import { JwtVerifier } from '#io/auth/jwt-verifier.ts'
-import { parseJwks } from '#io/auth/jwks-document.ts'
-import { StaticKeys } from '#io/auth/key-sources.ts'
+} from '#io/auth/keys/verification-key.ts'
+import { JwtVerifier } from '#io/auth/tokens/jwt-verifier.ts'
+import { parseJwks } from '#io/auth/keys/jwks-document.ts'
+import { StaticKeys } from '#io/auth/keys/key-sources.ts'
 import { RecordingLogger } from '#test/support/piko/recording-logger.ts'
 import { run } from '../run.ts'
 

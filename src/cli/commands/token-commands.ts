@@ -1,16 +1,16 @@
 import { randomUUID } from 'node:crypto'
-import { buildAccountPatterns } from '#io/auth/account.ts'
+import { buildAccountPatterns } from '#io/auth/tokens/account.ts'
 import {
   SHARE_LINK_CHARACTERS_MAX,
   SHARE_LINK_ENDPOINTS_MAX,
   SHARE_LINK_PARAMETER,
   readLink,
-} from '#io/auth/link-claim.ts'
+} from '#io/auth/tokens/link-claim.ts'
 import {
   buildScopedAdminClaim,
   isClusterWideScope,
   validateAdminScope,
-} from '#io/auth/admin-scopes.ts'
+} from '#io/auth/tokens/admin-scopes.ts'
 import { withFileVariant } from '#io/config/schema/file-fields.ts'
 import { duration } from '#io/config/schema/number-fields.ts'
 import { readValueFile } from '#io/config/schema/secret-file.ts'
@@ -18,11 +18,11 @@ import { type ConfigOf, list, section } from '#io/config/schema/section.ts'
 import { choice, findSecretWarning, secret, text } from '#io/config/schema/text-fields.ts'
 import { allowList } from '#io/net/limits/allow-settings.ts'
 import { normalizeToken } from '#std/key-text.ts'
-import { definePlainCommand } from '../command.ts'
-import type { Command, CommandContext } from '../command.ts'
-import { ExitCode } from '../exit-code.ts'
+import { definePlainCommand } from '#io/command/command.ts'
+import type { Command, CommandContext } from '#io/command/command.ts'
+import { ExitCode } from '#io/command/exit-code.ts'
 import { renderStatus } from '../api/status-output.ts'
-import { UsageError } from '../usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 
 /** The longest subject that can be revoked. */
 const USER_LENGTH_MAX = 255

@@ -1,6 +1,6 @@
 import { formatVersion } from '../../build-info.ts'
-import type { Command, CommandContext } from '../command.ts'
-import { ExitCode } from '../exit-code.ts'
+import type { Command, CommandContext } from '#io/command/command.ts'
+import { ExitCode } from '#io/command/exit-code.ts'
 
 const versionCommand: Command = {
   words: ['version'],
@@ -13,7 +13,7 @@ const versionCommand: Command = {
     if (argv.length === 0) return run({ context })
     // Load the flag parser only to report unexpected arguments. Loading the parser every time would
     // account for a fifth of this command's run time.
-    const { definePlainCommand, NO_FLAGS } = await import('../command.ts')
+    const { definePlainCommand, NO_FLAGS } = await import('#io/command/command.ts')
     return definePlainCommand({ ...versionCommand, flags: NO_FLAGS, run }).execute(argv, context)
   },
 }

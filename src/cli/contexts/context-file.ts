@@ -4,7 +4,7 @@ import type { Environment } from '#io/config/read/expand-env.ts'
 import { readText } from '#io/config/schema/read-text.ts'
 import type { ClientTlsSettings } from '#io/net/tls/client-tls-files.ts'
 import { shapeValidator, tryParseJson } from '#std/shape.ts'
-import { UsageError } from '../usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 
 /** A URL and the credentials that `piko login` verified for it. Empty strings mean unset. */
 export interface Login {

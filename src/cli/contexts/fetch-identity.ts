@@ -1,5 +1,5 @@
 import type { AgentConfig } from '#agent/settings.ts'
-import { parseAccountName } from '#io/auth/account.ts'
+import { parseAccountName } from '#io/auth/tokens/account.ts'
 import { unverifiedClaims } from '#io/net/http/token-claims.ts'
 import { fetchAccountInfo, fetchEndpointStatus } from '#sdk/connect/node-queries.ts'
 import { PikoError } from '#sdk/connect/piko-error.ts'

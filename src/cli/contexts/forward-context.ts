@@ -1,6 +1,6 @@
 import type { ForwardTcpConfig } from '#forward/settings.ts'
 import { isSecureUrl } from '#io/net/http/secure-url.ts'
-import { UsageError } from '../usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 import { type EndpointLogin, getEndpointLogin } from './endpoint-login.ts'
 import { watchLoginExpiry } from './login-expiry.ts'
 import type { ContextInvocation } from './select-login.ts'

@@ -2,7 +2,7 @@ import { unverifiedClaims } from '#io/net/http/token-claims.ts'
 import { DAY_MS } from '#std/duration.ts'
 import { shellQuote } from '#std/shell-quote.ts'
 import { formatAge } from '../api/terminal-table.ts'
-import type { CommandContext } from '../command.ts'
+import type { CommandContext } from '#io/command/command.ts'
 import type { Login } from './context-file.ts'
 
 /** A login is reported in the last tenth of its lifetime, but no earlier than a week ahead. */

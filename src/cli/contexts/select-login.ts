@@ -2,7 +2,7 @@ import { yamlName } from '#io/config/schema/names.ts'
 import { SecretText } from '#io/config/schema/secret-text.ts'
 import type { ValueSources } from '#io/config/schema/setting-values.ts'
 import type { ClientTlsSettings } from '#io/net/tls/client-tls-files.ts'
-import type { CommandContext } from '../command.ts'
+import type { CommandContext } from '#io/command/command.ts'
 import { getCurrentContext, type LoginKind, readContexts } from './context-file.ts'
 
 /** The parts of a command's invocation that decide whether a context applies. */

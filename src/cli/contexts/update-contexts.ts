@@ -5,7 +5,7 @@ import type { Environment } from '#io/config/read/expand-env.ts'
 import { writeAtomicallySync } from '#io/files/atomic-write.ts'
 import { errorCode } from '#std/errors.ts'
 import { StateDirLock } from '../state-dir-lock.ts'
-import { UsageError } from '../usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 import { type ContextFile, getContextPath, readContexts } from './context-file.ts'
 
 const FILE_IN_USE_CODES = new Set(['EPERM', 'EACCES', 'EBUSY'])

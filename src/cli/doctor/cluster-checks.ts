@@ -1,4 +1,4 @@
-import { HMAC_BYTES_MIN } from '#io/auth/verification-key.ts'
+import { HMAC_BYTES_MIN } from '#io/auth/keys/verification-key.ts'
 import { type ProblemCode, WARNING_CODES } from '#server/base/problems/problem-list.ts'
 import { formatDuration } from '#std/duration.ts'
 import type { Check } from './check.ts'

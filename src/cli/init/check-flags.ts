@@ -1,4 +1,4 @@
-import { UsageError } from '../usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 import { CONTAINER_PORTS } from './node-settings.ts'
 import { getNameServerAddress, type InitConfig, isBehindController } from './settings.ts'
 import { isWithinDomain } from '#std/host-name.ts'

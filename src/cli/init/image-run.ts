@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join, relative, resolve } from 'node:path'
 import { shellQuote } from '#std/shell-quote.ts'
-import { UsageError } from '../usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 import { formatImage } from './image-reference.ts'
 import type { Plan } from './next-steps.ts'
 import type { InitConfig } from './settings.ts'

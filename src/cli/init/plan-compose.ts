@@ -1,5 +1,5 @@
 import { formatHostPort, type HostPort, isIpAddress, isLoopback } from '#std/host-port.ts'
-import { UsageError } from '../usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 import { comment, formatYaml, type Mapping } from './format-yaml.ts'
 import type { Keys } from './generate-keys.ts'
 import { formatImage } from './image-reference.ts'

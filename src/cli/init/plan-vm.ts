@@ -1,7 +1,7 @@
 import { resolve } from 'node:path'
 import { formatHostPort } from '#std/host-port.ts'
 import { shellQuote } from '#std/shell-quote.ts'
-import { formatSudoCommand } from '../own-command.ts'
+import { formatSudoCommand } from '#io/command/own-command.ts'
 import { formatYaml } from './format-yaml.ts'
 import type { Keys } from './generate-keys.ts'
 import { ADMIN_LOGIN, formatNetworkStep, type Plan, quotePath } from './next-steps.ts'

@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto'
 import { readText } from '#io/config/schema/read-text.ts'
 import { extractCertificates } from '#io/net/tls/system-trust.ts'
-import { UsageError } from '../usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 
 /**
  * Returns only the certificates of `--acme.root-cas`, re-encoded. The file may also hold a private

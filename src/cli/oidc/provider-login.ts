@@ -1,9 +1,9 @@
 import { createServer } from 'node:http'
 import * as openId from 'openid-client'
-import { toProviderFailure } from '#io/auth/provider-failure.ts'
+import { toProviderFailure } from '#io/auth/keys/provider-failure.ts'
 import { listen } from '#io/net/socket/listen.ts'
 import { formatDuration } from '#std/duration.ts'
-import type { CommandContext } from '../command.ts'
+import type { CommandContext } from '#io/command/command.ts'
 import type { Login, ProviderSettings } from '../contexts/context-file.ts'
 import { getBrowserCommands, openBrowser } from './open-browser.ts'
 import {

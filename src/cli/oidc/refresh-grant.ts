@@ -1,5 +1,5 @@
 import { refreshTokenGrant } from 'openid-client'
-import { toProviderFailure } from '#io/auth/provider-failure.ts'
+import { toProviderFailure } from '#io/auth/keys/provider-failure.ts'
 import type { ProviderSession } from '../contexts/context-file.ts'
 import { discoverProvider, getAudienceParameters, isOAuthError } from './provider-client.ts'
 import { selectToken } from './select-token.ts'

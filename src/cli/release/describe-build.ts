@@ -2,11 +2,11 @@ import { hash } from 'node:crypto'
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { isSea } from 'node:sea'
-import { BUNDLE_PLATFORM, type ReleaseFile } from '#io/auth/release-signature.ts'
+import { BUNDLE_PLATFORM, type ReleaseFile } from '#io/release/release-signature.ts'
 import { getBundleSource } from '../../build-info.ts'
 import { isReleaseVersion } from '#core/protocol/updates.ts'
 import { VERSION } from '#std/version.ts'
-import { UsageError } from '../usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 
 export interface Build {
   readonly version: string

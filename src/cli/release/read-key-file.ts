@@ -1,6 +1,6 @@
 import { readValueFile } from '#io/config/schema/secret-file.ts'
 import { toError } from '#std/errors.ts'
-import { UsageError } from '../usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 
 /** Reads and parses the key file that a flag names. Rejects with a UsageError. */
 export async function readKeyFile<Key>(

@@ -1,7 +1,7 @@
-import { parseAccountName } from '#io/auth/account.ts'
+import { parseAccountName } from '#io/auth/tokens/account.ts'
 import type { TunnelDocument } from '#server/features/presence/tunnel-operations.ts'
 import { customCommand } from '../api/api-command.ts'
-import type { Command } from '../command.ts'
+import type { Command } from '#io/command/command.ts'
 import { TUNNELS } from './tunnel.ts'
 
 interface Account {

@@ -8,7 +8,7 @@ import { formatDuration } from '#std/duration.ts'
 import { listCommand, writeCommand } from '../api/api-command.ts'
 import type { Collection } from '../api/api-session.ts'
 import { filter, IN_TENANT, tenantFlag } from '../api/scope-flags.ts'
-import type { Command } from '../command.ts'
+import type { Command } from '#io/command/command.ts'
 import { warnIfUnknownEndpoint } from './endpoint.ts'
 
 const CAPTURES: Collection<CaptureDocument> = {

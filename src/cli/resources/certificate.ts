@@ -3,8 +3,8 @@ import { choice } from '#io/config/schema/text-fields.ts'
 import type { CertificateDocument } from '#server/features/acme/certificate-documents.ts'
 import { listCommand, writeCommand } from '../api/api-command.ts'
 import type { Collection } from '../api/api-session.ts'
-import type { Command } from '../command.ts'
-import { UsageError } from '../usage.ts'
+import type { Command } from '#io/command/command.ts'
+import { UsageError } from '#io/command/usage.ts'
 
 export const CERTIFICATES: Collection<CertificateDocument> = {
   command: 'certificate list',

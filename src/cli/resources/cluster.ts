@@ -6,7 +6,7 @@ import type {
 } from '#server/features/traffic/traffic-operations.ts'
 import { customCommand, getCommand, writeCommand } from '../api/api-command.ts'
 import { endpointFilter, filter, nodeFilter } from '../api/scope-flags.ts'
-import type { Command } from '../command.ts'
+import type { Command } from '#io/command/command.ts'
 import { escapeControls } from '#std/terminal-text.ts'
 
 export const COMMANDS: readonly Command[] = [

@@ -9,7 +9,7 @@ import type {
 import { getCommand, listCommand, writeCommand } from '../api/api-command.ts'
 import { type Collection, FULL_PAGE, omitEmpty } from '../api/api-session.ts'
 import { IN_TENANT, searchFilter, tenantFilter, tenantFlag } from '../api/scope-flags.ts'
-import type { Command } from '../command.ts'
+import type { Command } from '#io/command/command.ts'
 
 export const DEVICES: Collection<ListedAgentDocument> = {
   command: 'device list',

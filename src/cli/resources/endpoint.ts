@@ -1,4 +1,4 @@
-import { parseAccountName } from '#io/auth/account.ts'
+import { parseAccountName } from '#io/auth/tokens/account.ts'
 import { flag, duration } from '#io/config/schema/number-fields.ts'
 import { section } from '#io/config/schema/section.ts'
 import { text, choice } from '#io/config/schema/text-fields.ts'
@@ -33,7 +33,7 @@ import {
   tenantFlag,
   tenantQuery,
 } from '../api/scope-flags.ts'
-import type { Command } from '../command.ts'
+import type { Command } from '#io/command/command.ts'
 import { formatAge } from '../api/terminal-table.ts'
 import { formatCell } from '../api/text-table.ts'
 import { CERTIFICATES } from './certificate.ts'

@@ -9,7 +9,7 @@ import { describeError } from '#std/errors.ts'
 import { customCommand, type ApiInvocation } from '../api/api-command.ts'
 import { formatClock } from '../api/api-output.ts'
 import type { Collection } from '../api/api-session.ts'
-import type { Command } from '../command.ts'
+import type { Command } from '#io/command/command.ts'
 import { toAdminTarget } from '../api/admin-client.ts'
 import { formatCell } from '../api/text-table.ts'
 

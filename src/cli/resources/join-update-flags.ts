@@ -1,7 +1,7 @@
-import { formatUpdateKeys, parseUpdateKeys } from '#io/auth/release-signature.ts'
+import { formatUpdateKeys, parseUpdateKeys } from '#io/release/release-signature.ts'
 import { shellQuote } from '#std/shell-quote.ts'
 import { readKeyFile } from '../release/read-key-file.ts'
-import { UsageError } from '../usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 
 /**
  * Returns the flags that enable updates in a printed install command. The keys come from the

@@ -1,11 +1,11 @@
-import { revocationKey } from '#io/auth/revoked-tokens.ts'
+import { revocationKey } from '#io/auth/tokens/revoked-tokens.ts'
 import { section } from '#io/config/schema/section.ts'
 import { text } from '#io/config/schema/text-fields.ts'
 import type { KeyDocument } from '#server/features/keys/key-list.ts'
 import { customCommand, listCommand, writeCommand } from '../api/api-command.ts'
 import { type Collection, FULL_PAGE, omitEmpty, SCANNED_ITEMS_MAX } from '../api/api-session.ts'
 import { tenantFilter } from '../api/scope-flags.ts'
-import type { Command } from '../command.ts'
+import type { Command } from '#io/command/command.ts'
 
 const KEYS: Collection<KeyDocument> = {
   command: 'key list',

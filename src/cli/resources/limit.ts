@@ -1,6 +1,6 @@
 import type { LimitsDocument, UnbannedDocument } from '#server/features/limits/limit-documents.ts'
 import { customCommand } from '../api/api-command.ts'
-import type { Command } from '../command.ts'
+import type { Command } from '#io/command/command.ts'
 import { AdminError } from '../api/admin-client.ts'
 
 export const COMMANDS: readonly Command[] = [

@@ -3,7 +3,7 @@ import { section } from '#io/config/schema/section.ts'
 import { text } from '#io/config/schema/text-fields.ts'
 import { customCommand, writeCommand } from '../api/api-command.ts'
 import { type Collection, omitEmpty } from '../api/api-session.ts'
-import type { Command } from '../command.ts'
+import type { Command } from '#io/command/command.ts'
 import { TUNNELS } from './tunnel.ts'
 
 interface Listener {

@@ -4,7 +4,7 @@ import type { NodeDocument } from '#server/features/nodes/cluster-operations.ts'
 import type { SettingDocument } from '#server/features/nodes/effective-config.ts'
 import { customCommand, getCommand, listCommand, writeCommand } from '../api/api-command.ts'
 import type { Collection } from '../api/api-session.ts'
-import type { Command } from '../command.ts'
+import type { Command } from '#io/command/command.ts'
 import { fetchGossip } from '../api/fetch-gossip.ts'
 import { renderStatus } from '../api/status-output.ts'
 

@@ -1,5 +1,5 @@
 import { customCommand } from '../api/api-command.ts'
-import type { Command } from '../command.ts'
+import type { Command } from '#io/command/command.ts'
 import { renderResult } from '../api/status-output.ts'
 
 export const COMMANDS: readonly Command[] = customCommand({

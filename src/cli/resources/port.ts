@@ -6,7 +6,7 @@ import type { PortDocument } from '#server/features/ports/port-operations.ts'
 import { listCommand, writeCommand } from '../api/api-command.ts'
 import { type Collection, omitEmpty } from '../api/api-session.ts'
 import { endpointFilter, tenantFilter, tenantQuery } from '../api/scope-flags.ts'
-import type { Command } from '../command.ts'
+import type { Command } from '#io/command/command.ts'
 import { warnIfUnknownEndpoint } from './endpoint.ts'
 
 const PORTS: Collection<PortDocument> = {

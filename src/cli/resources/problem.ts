@@ -1,7 +1,7 @@
 import type { ProblemDocument } from '#server/features/problems/problems.ts'
 import { listCommand } from '../api/api-command.ts'
 import type { Collection } from '../api/api-session.ts'
-import type { Command } from '../command.ts'
+import type { Command } from '#io/command/command.ts'
 
 export const PROBLEMS: Collection<ProblemDocument> = {
   command: 'problem list',

@@ -1,12 +1,12 @@
-import { decodeUnverifiedSignature } from '#io/auth/release-signature.ts'
+import { decodeUnverifiedSignature } from '#io/release/release-signature.ts'
 import { readValueFile } from '#io/config/schema/secret-file.ts'
 import { section } from '#io/config/schema/section.ts'
 import { text } from '#io/config/schema/text-fields.ts'
-import type { ReleaseDocument } from '#server/features/downloads/release-operations.ts'
+import type { ReleaseDocument } from '#server/features/releases/release-operations.ts'
 import { listCommand, writeCommand } from '../api/api-command.ts'
 import type { Collection } from '../api/api-session.ts'
-import type { Command } from '../command.ts'
-import { UsageError } from '../usage.ts'
+import type { Command } from '#io/command/command.ts'
+import { UsageError } from '#io/command/usage.ts'
 
 const RELEASES: Collection<ReleaseDocument> = {
   command: 'release list',

@@ -11,7 +11,7 @@ import { customCommand, type ApiInvocation } from '../api/api-command.ts'
 import { formatClock } from '../api/api-output.ts'
 import { ignoreUnavailable, omitEmpty } from '../api/api-session.ts'
 import { endpointFilter, filter, tenantFilter } from '../api/scope-flags.ts'
-import type { Command } from '../command.ts'
+import type { Command } from '#io/command/command.ts'
 import { AdminError, toAdminTarget } from '../api/admin-client.ts'
 
 const requestFlags = section({

@@ -4,7 +4,7 @@ import type {
   RolloutDetailDocument,
   RolloutDocument,
   WrittenRolloutDocument,
-} from '#server/features/downloads/rollout-documents.ts'
+} from '#server/features/releases/rollouts/rollout-documents.ts'
 import {
   type ApiCommand,
   type ApiInvocation,
@@ -14,7 +14,7 @@ import {
 } from '../api/api-command.ts'
 import { type Collection, omitEmpty, type Route } from '../api/api-session.ts'
 import { formatCell } from '../api/text-table.ts'
-import type { Command } from '../command.ts'
+import type { Command } from '#io/command/command.ts'
 
 const ROLLOUTS: Collection<RolloutDocument> = {
   command: 'rollout list',

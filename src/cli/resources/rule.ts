@@ -1,4 +1,4 @@
-import { SHARE_LINK_PARAMETER } from '#io/auth/link-claim.ts'
+import { SHARE_LINK_PARAMETER } from '#io/auth/tokens/link-claim.ts'
 import { optionalFlag } from '#io/config/schema/number-fields.ts'
 import { section, list } from '#io/config/schema/section.ts'
 import { text } from '#io/config/schema/text-fields.ts'
@@ -14,9 +14,9 @@ import type { ExplanationDocument } from '#server/features/access/rule-operation
 import { customCommand, listCommand } from '../api/api-command.ts'
 import { type Collection, omitEmpty } from '../api/api-session.ts'
 import { filter } from '../api/scope-flags.ts'
-import type { Command } from '../command.ts'
+import type { Command } from '#io/command/command.ts'
 import { AdminError } from '../api/admin-client.ts'
-import { UsageError } from '../usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 import { EVENTS } from './event.ts'
 import { WRITE_FLAGS, writeRule } from './rule-write.ts'
 

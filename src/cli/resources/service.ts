@@ -9,8 +9,8 @@ import { describeError } from '#std/errors.ts'
 import { customCommand, listCommand, runWrite, writeCommand } from '../api/api-command.ts'
 import { type Collection, FULL_PAGE, omitEmpty } from '../api/api-session.ts'
 import { filter, IN_TENANT, tenantFilter, tenantFlag, tenantQuery } from '../api/scope-flags.ts'
-import type { Command } from '../command.ts'
-import { UsageError } from '../usage.ts'
+import type { Command } from '#io/command/command.ts'
+import { UsageError } from '#io/command/usage.ts'
 
 export const SERVICES: Collection<ServiceDocument> = {
   command: 'service list',

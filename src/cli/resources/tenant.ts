@@ -7,8 +7,8 @@ import type { TenantDocument } from '#server/features/tenants/tenant-operations.
 import { getCommand, listCommand, writeCommand } from '../api/api-command.ts'
 import { type Collection, omitEmpty } from '../api/api-session.ts'
 import { toRequestBody } from '../api/request-body.ts'
-import type { Command } from '../command.ts'
-import { UsageError } from '../usage.ts'
+import type { Command } from '#io/command/command.ts'
+import { UsageError } from '#io/command/usage.ts'
 import { confirmOnTerminal } from '../api/confirm.ts'
 
 const TENANTS: Collection<TenantDocument> = {

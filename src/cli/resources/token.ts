@@ -1,4 +1,4 @@
-import { isHashedAccountName, parseAccountName, toAccountName } from '#io/auth/account.ts'
+import { isHashedAccountName, parseAccountName, toAccountName } from '#io/auth/tokens/account.ts'
 import { flag } from '#io/config/schema/number-fields.ts'
 import { section } from '#io/config/schema/section.ts'
 import { text } from '#io/config/schema/text-fields.ts'
@@ -10,8 +10,8 @@ import {
   omitEmpty,
   SCANNED_ITEMS_MAX,
 } from '../api/api-session.ts'
-import type { Command } from '../command.ts'
-import { UsageError } from '../usage.ts'
+import type { Command } from '#io/command/command.ts'
+import { UsageError } from '#io/command/usage.ts'
 import { TUNNELS } from './tunnel.ts'
 
 /** The properties of a revocation's result that count what it closed. */

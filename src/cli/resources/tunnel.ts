@@ -3,7 +3,7 @@ import type { TunnelDocument } from '#server/features/presence/tunnel-operations
 import { getCommand, listCommand, writeCommand } from '../api/api-command.ts'
 import { type Collection, FULL_PAGE } from '../api/api-session.ts'
 import { endpointFilter, nodeFilter, searchFilter, tenantFilter } from '../api/scope-flags.ts'
-import type { Command } from '../command.ts'
+import type { Command } from '#io/command/command.ts'
 
 export const TUNNELS: Collection<TunnelDocument> = {
   command: 'tunnel list',

@@ -3,7 +3,7 @@ import type { UsageDocument, UsageCountsDocument } from '#server/features/usage/
 import { customCommand } from '../api/api-command.ts'
 import { omitEmpty } from '../api/api-session.ts'
 import { endpointFilter, filter, tenantFilter } from '../api/scope-flags.ts'
-import type { Command } from '../command.ts'
+import type { Command } from '#io/command/command.ts'
 
 const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
 

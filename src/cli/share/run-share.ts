@@ -6,7 +6,7 @@ import { describeError } from '#std/errors.ts'
 import { maskUrls } from '#std/mask-url.ts'
 import { type EndpointLogin, getEndpointLogin } from '../contexts/endpoint-login.ts'
 import { watchLoginExpiry } from '../contexts/login-expiry.ts'
-import { ExitCode } from '../exit-code.ts'
+import { ExitCode } from '#io/command/exit-code.ts'
 import { isInteractiveStop, waitForStopSignal } from '../stop-signal.ts'
 import { Share, ShareError, type ShareOptions } from './share.ts'
 

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import type { ServiceAddress } from '#agent/service/service-address.ts'
-import { UsageError } from '../usage.ts'
+import { UsageError } from '#io/command/usage.ts'
 
 export interface ShareNameOptions {
   /** The value of `--name`, or empty to derive the name from the service's address. */

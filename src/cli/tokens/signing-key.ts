@@ -8,7 +8,7 @@ import {
   randomBytes,
 } from 'node:crypto'
 import { calculateJwkThumbprint, SignJWT } from 'jose'
-import { getKeyAlgorithms, isPublicKey } from '#io/auth/verification-key.ts'
+import { getKeyAlgorithms, isPublicKey } from '#io/auth/keys/verification-key.ts'
 import { parsePemBlocks, type PemBlock } from '#std/key-text.ts'
 
 /** A key that signs tokens. */

@@ -1,9 +1,9 @@
 import { createPublicKey, type KeyObject } from 'node:crypto'
 import { compactVerify, decodeJwt, decodeProtectedHeader, type JWTPayload } from 'jose'
-import { readGrant } from '#io/auth/grant.ts'
-import { parseJwks } from '#io/auth/jwks-document.ts'
-import { formatKeyFingerprint } from '#io/auth/key-fingerprint.ts'
-import { getKeyAlgorithms, hashKey, splitPublicPems } from '#io/auth/verification-key.ts'
+import { readGrant } from '#io/auth/tokens/grant.ts'
+import { parseJwks } from '#io/auth/keys/jwks-document.ts'
+import { formatKeyFingerprint } from '#io/auth/keys/key-fingerprint.ts'
+import { getKeyAlgorithms, hashKey, splitPublicPems } from '#io/auth/keys/verification-key.ts'
 import { unquote } from '#std/key-text.ts'
 import { readSigningKey } from './signing-key.ts'
 

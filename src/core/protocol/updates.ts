@@ -25,7 +25,7 @@ export const BUCKET_COUNT = 100
 export interface UpdateOffer {
   /** The version that the node serves. */
   readonly version: string
-  /** The signed manifests of that version (io/auth/release-signature.ts). */
+  /** The signed manifests of that version (io/release/release-signature.ts). */
   readonly signatures: readonly string[]
   /** The share of the group that should install it. 0 if the rollout is paused or absent. */
   readonly percent: number

@@ -2,33 +2,33 @@ import type { Logger } from '../log/logger.ts'
 import type { Counter } from '../metrics/counter.ts'
 import type { Family } from '../metrics/family.ts'
 import type { Metrics } from '../metrics/metrics.ts'
-import { AdminGate } from './admin-gate.ts'
+import { AdminGate } from './gates/admin-gate.ts'
 import { type AuthConfig, hasLocalKeys, isAuthEnabled, type TenantConfig } from './settings.ts'
-import { getJwksOrMetadataUrl, type IssuerLocation } from './issuer-keys.ts'
-import { getIssuerVariants } from './issuer-metadata.ts'
+import { getJwksOrMetadataUrl, type IssuerLocation } from './keys/issuer-keys.ts'
+import { getIssuerVariants } from './keys/issuer-metadata.ts'
 import type { IssuerConfig } from './issuer-settings.ts'
 import {
   getAcceptedIssuers,
   IssuerVerifiers,
   createMappedGrantReader,
   ProviderVerifier,
-} from './issuer-verifiers.ts'
+} from './tokens/issuer-verifiers.ts'
 import {
   type GrantReader,
   JwtVerifier,
   type JwtVerifierOptions,
   type TokenVerifier,
-} from './jwt-verifier.ts'
-import type { KeySetStatus } from './jwks-keys.ts'
-import type { KeySource } from './key-source.ts'
-import { type KeySharer, KeySharing } from './key-sharing.ts'
-import { KeyTrust, type TrustedKeys } from './key-trust.ts'
-import { describeTooShort, HMAC_BYTES_MIN, type VerificationKey } from './verification-key.ts'
-import { hasFixedKeys, KeySources } from './key-sources.ts'
-import { PortGate, type RefusalCounts } from './port-gate.ts'
-import { ProxyGate } from './proxy-gate.ts'
-import { RevokedTokens } from './revoked-tokens.ts'
-import { TenantVerifiers } from './tenant-verifiers.ts'
+} from './tokens/jwt-verifier.ts'
+import type { KeySetStatus } from './keys/jwks-keys.ts'
+import type { KeySource } from './keys/key-source.ts'
+import { type KeySharer, KeySharing } from './keys/key-sharing.ts'
+import { KeyTrust, type TrustedKeys } from './keys/key-trust.ts'
+import { describeTooShort, HMAC_BYTES_MIN, type VerificationKey } from './keys/verification-key.ts'
+import { hasFixedKeys, KeySources } from './keys/key-sources.ts'
+import { PortGate, type RefusalCounts } from './gates/port-gate.ts'
+import { ProxyGate } from './gates/proxy-gate.ts'
+import { RevokedTokens } from './tokens/revoked-tokens.ts'
+import { TenantVerifiers } from './tokens/tenant-verifiers.ts'
 
 export interface AuthenticationOptions {
   readonly proxy: AuthConfig

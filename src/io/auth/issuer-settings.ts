@@ -5,11 +5,11 @@ import { bearerToken, choice, secret, text, url } from '../config/schema/text-fi
 import { parseHostPattern } from '../net/http/host-pattern.ts'
 import { checkCaFile } from '../net/tls/settings.ts'
 import { describeError } from '#std/errors.ts'
-import { loadRootCas } from './issuer-keys.ts'
+import { loadRootCas } from './keys/issuer-keys.ts'
 import { callerFields, validateCallerSettings } from './caller-settings.ts'
-import { fillTemplate, parseTemplate, validateTemplate } from './claim-template.ts'
-import { parseDomainPattern } from './claims.ts'
-import { validateAdminScope } from './admin-scopes.ts'
+import { fillTemplate, parseTemplate, validateTemplate } from './tokens/claim-template.ts'
+import { parseDomainPattern } from './tokens/claims.ts'
+import { validateAdminScope } from './tokens/admin-scopes.ts'
 
 const ISSUERS_MAX = 100
 

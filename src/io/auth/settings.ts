@@ -12,7 +12,7 @@ import { sharedSecret, text, url } from '../config/schema/text-fields.ts'
 import { hostPattern } from '../net/http/host-settings.ts'
 import { toError } from '#std/errors.ts'
 import { issuerItems, validateIssuers } from './issuer-settings.ts'
-import { parseJwks, readJwksFile, withoutShortKeys } from './jwks-document.ts'
+import { parseJwks, readJwksFile, withoutShortKeys } from './keys/jwks-document.ts'
 import {
   parseEcdsaKeys,
   describeTooShort,
@@ -20,7 +20,7 @@ import {
   PUBLIC_KEY_AS_SECRET_ERROR,
   parseRsaKeys,
   type VerificationKey,
-} from './verification-key.ts'
+} from './keys/verification-key.ts'
 import { parseDomain } from '../net/http/host-pattern.ts'
 import { isTenantId } from '../net/endpoint-id.ts'
 

@@ -1,5 +1,5 @@
-import type { AdminScope } from '#io/auth/grant.ts'
-import type { Identity } from '#io/auth/port-gate.ts'
+import type { AdminScope } from '#io/auth/tokens/grant.ts'
+import type { Identity } from '#io/auth/gates/port-gate.ts'
 import type { LocalRequest } from '#io/net/edge/local-request.ts'
 import type { LocalReply } from '#io/net/http/local-reply.ts'
 import type { ApiError } from './api/api-error.ts'

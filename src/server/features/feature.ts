@@ -1,5 +1,5 @@
 import type { Authentication } from '#io/auth/authentication.ts'
-import type { PortGate } from '#io/auth/port-gate.ts'
+import type { PortGate } from '#io/auth/gates/port-gate.ts'
 import type { ClusterTable } from '#core/routing-table/cluster-table.ts'
 import type { RouteKey } from '#core/routing-table/route-key.ts'
 import type { SettingRow } from '#io/config/describe/setting-rows.ts'
@@ -38,7 +38,7 @@ import type { Router } from '../proxy/routing/router.ts'
 import type { ServerConfig } from '../settings.ts'
 import type { TenantQuotas } from '../base/tenants/quotas.ts'
 import type { TenantDirectory } from '../base/tenants/tenant-directory.ts'
-import type { NodeTunnels } from '../tunnels/rebalancer.ts'
+import type { NodeTunnels } from '../tunnels/rebalancing/rebalancer.ts'
 import type { Tunnel } from '../tunnels/tunnel.ts'
 import type {
   DownloadRoute,

@@ -8,7 +8,7 @@ import { getAgentHosts } from '../tunnels/agent-host.ts'
 import type { DrainOptions } from '../tunnels/tunnel-set.ts'
 import type { DrainSteps, ShutdownOptions } from './workers/drain-steps.ts'
 import type { ProcessComponents } from './process-components.ts'
-import type { EndpointRoute } from '../tunnels/restart-holds.ts'
+import type { EndpointRoute } from '../tunnels/advertising/restart-holds.ts'
 
 /**
  * After a restart, listeners spread their dials over one millisecond per tunnel, within these

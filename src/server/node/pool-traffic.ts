@@ -6,15 +6,15 @@ import { serializeSettings } from '#io/workers/serialize-settings.ts'
 import { resolveBufferedBytesMax } from '../ingress/limits/settings.ts'
 import type { Membership } from '../cluster/membership/membership.ts'
 import { serverConfig, type ServerConfig } from '../settings.ts'
-import type { SheddableUpstreams, NodeTunnels } from '../tunnels/rebalancer.ts'
+import type { SheddableUpstreams, NodeTunnels } from '../tunnels/rebalancing/rebalancer.ts'
 import type { NodeRedialRequest } from '../tunnels/tunnel-set.ts'
-import type { HandshakeObservations } from '../tunnels/upstream-demand.ts'
+import type { HandshakeObservations } from '../tunnels/rebalancing/upstream-demand.ts'
 import type { ShutdownOptions } from './workers/drain-steps.ts'
 import type { WorkerPool } from './workers/worker-pool.ts'
 import { NodeTraffic, type Traffic, type TrafficLoad } from './node-traffic.ts'
 import type { ProcessComponents } from './process-components.ts'
 import type { ServingDrainLimits } from '#io/net/loop/serving-drain.ts'
-import type { EndpointRoute } from '../tunnels/restart-holds.ts'
+import type { EndpointRoute } from '../tunnels/advertising/restart-holds.ts'
 
 /**
  * Controls the traffic of a node that runs worker processes. `local` controls the primary process,

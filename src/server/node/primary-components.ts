@@ -24,7 +24,7 @@ import {
 } from '../base/problems/problem-list.ts'
 import { registerRecordMetrics } from '../state/records/record-metrics.ts'
 import type { ServerConfig } from '../settings.ts'
-import { type NodeTunnels, Rebalancer } from '../tunnels/rebalancer.ts'
+import { type NodeTunnels, Rebalancer } from '../tunnels/rebalancing/rebalancer.ts'
 import type { WorkerPool } from './workers/worker-pool.ts'
 import { EffectiveConfig } from './effective-config.ts'
 import { Features } from './features.ts'

@@ -2,7 +2,7 @@ import { type ClusterTable, RESTART_HOLD } from '#core/routing-table/cluster-tab
 import type { RouteKey } from '#core/routing-table/route-key.ts'
 import type { Logger } from '#io/log/logger.ts'
 import { SavedState } from '../features/saved-state.ts'
-import type { EndpointRoute } from '../tunnels/restart-holds.ts'
+import type { EndpointRoute } from '../tunnels/advertising/restart-holds.ts'
 
 /**
  * Saves the online endpoints while a node has no active peer, so that the next process can hold

@@ -1,4 +1,4 @@
-import type { RefusalCounts } from '#io/auth/port-gate.ts'
+import type { RefusalCounts } from '#io/auth/gates/port-gate.ts'
 import { HostAllowList } from '#io/net/http/host-allow-list.ts'
 import { OriginCheck } from '#io/net/http/origin-check.ts'
 import type { ServerConfig } from '../settings.ts'

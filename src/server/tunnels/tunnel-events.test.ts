@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { DEFAULT_ANNOUNCEMENT } from '#core/protocol/agent-announcement.ts'
 import { asRouteKey } from '#core/routing-table/route-key.ts'
-import type { Registration } from './handshake.ts'
+import type { Registration } from './handshake/handshake.ts'
 import { TunnelEvents, type TunnelCloseInfo } from './tunnel-events.ts'
 
 const LOST: TunnelCloseInfo = {

@@ -1,6 +1,6 @@
 import type { YamuxErrorCode } from '#core/yamux/errors.ts'
 import type { EventData, NewEvent } from '../base/events/event.ts'
-import type { Registration } from './handshake.ts'
+import type { Registration } from './handshake/handshake.ts'
 
 /** How a tunnel ended. */
 export interface TunnelCloseInfo {

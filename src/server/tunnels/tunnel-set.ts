@@ -1,7 +1,7 @@
 import type { RouteKey } from '#core/routing-table/route-key.ts'
 import type { Counter } from '#io/metrics/counter.ts'
 import type { Metrics } from '#io/metrics/metrics.ts'
-import { ExpectedListeners, type ListenerRef } from './expected-listeners.ts'
+import { ExpectedListeners, type ListenerRef } from './rebalancing/expected-listeners.ts'
 import type { Tunnel } from './tunnel.ts'
 
 /**

@@ -5,12 +5,12 @@ import {
   serializeRenewalResponse,
   type RenewalResponse,
 } from '#core/protocol/token-renewal.ts'
-import type { Grant } from '#io/auth/grant.ts'
-import { whenResolved } from '#io/auth/port-gate.ts'
+import type { Grant } from '#io/auth/tokens/grant.ts'
+import { whenResolved } from '#io/auth/gates/port-gate.ts'
 import { ShortMessageReader } from '#io/mux/short-message.ts'
 import type { Stream } from '#core/yamux/session.ts'
 import { getRenewalDelayMs, TokenExpiry, type TokenSchedule } from './token-expiry.ts'
-import type { UpstreamError } from './upstream-errors.ts'
+import type { UpstreamError } from './handshake/upstream-errors.ts'
 
 /** The timeout for receiving a message on a stream that the listener has opened. */
 export const RECEIVE_TIMEOUT_MS = 30_000

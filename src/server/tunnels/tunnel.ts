@@ -1,6 +1,6 @@
 import type { AgentAnnouncement } from '#core/protocol/agent-announcement.ts'
 import { TunnelSignal } from '#core/protocol/tunnel-signal.ts'
-import type { Grant } from '#io/auth/grant.ts'
+import type { Grant } from '#io/auth/tokens/grant.ts'
 import type { RouteKey } from '#core/routing-table/route-key.ts'
 import { encodeCallerHeader } from '#io/mux/caller-header.ts'
 import {

@@ -2,7 +2,7 @@ import { generateKeyPairSync, hash } from 'node:crypto'
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { signRelease } from '#io/auth/release-signature.ts'
+import { signRelease } from '#io/release/release-signature.ts'
 import { VERSION } from '#std/version.ts'
 import { BUNDLE } from './running-program.ts'
 

@@ -1,4 +1,4 @@
-import type { CommandContext } from '#cli/command.ts'
+import type { CommandContext } from '#io/command/command.ts'
 import { run } from '#cli/run.ts'
 import type { HostPort } from '#std/host-port.ts'
 

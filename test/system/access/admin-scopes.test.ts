@@ -1,6 +1,10 @@
 import { readFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
-import { ADMIN_SCOPES, buildScopedAdminClaim, isClusterWideScope } from '#io/auth/admin-scopes.ts'
+import {
+  ADMIN_SCOPES,
+  buildScopedAdminClaim,
+  isClusterWideScope,
+} from '#io/auth/tokens/admin-scopes.ts'
 import { serve } from '#sdk/index.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { KeyServer } from '../../support/auth/key-server.ts'

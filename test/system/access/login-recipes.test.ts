@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { expect, test } from 'vitest'
 import { parse } from 'yaml'
-import { toAccountName } from '#io/auth/account.ts'
+import { toAccountName } from '#io/auth/tokens/account.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { guideBlocks } from '../../support/pages/guide-blocks.ts'
 import {

@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { expect, test } from 'vitest'
-import { NO_FLAGS } from '#cli/command.ts'
+import { NO_FLAGS } from '#io/command/command.ts'
 import { warnIfContextIgnored, withAdminContext } from '#cli/contexts/admin-context.ts'
 import { getContextPath } from '#cli/contexts/context-file.ts'
 import { apiConfig } from '#cli/api/settings.ts'

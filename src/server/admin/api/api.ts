@@ -1,5 +1,5 @@
 import { PassThrough } from 'node:stream'
-import type { Identity } from '#io/auth/port-gate.ts'
+import type { Identity } from '#io/auth/gates/port-gate.ts'
 import type { Logger } from '#io/log/logger.ts'
 import type { LocalRequest, Reply } from '#io/net/edge/local-request.ts'
 import { ERROR_REPLIES, jsonReply } from '#io/net/http/local-reply.ts'

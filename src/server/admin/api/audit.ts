@@ -1,4 +1,4 @@
-import type { Identity } from '#io/auth/port-gate.ts'
+import type { Identity } from '#io/auth/gates/port-gate.ts'
 import type { Logger } from '#io/log/logger.ts'
 import type { EventBus } from '../../base/events/event-bus.ts'
 import type { RecordWrite } from '../../state/records/store/write-tracker.ts'

@@ -1,4 +1,4 @@
-import { DENIALS, type RefusalReason } from '#io/auth/denial.ts'
+import { DENIALS, type RefusalReason } from '#io/auth/gates/denial.ts'
 import type { LocalReply } from '#io/net/http/local-reply.ts'
 import type { ApiErrorCode } from '#core/protocol/api-error-codes.ts'
 import { ApiError } from './api-error.ts'

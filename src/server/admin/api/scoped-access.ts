@@ -1,5 +1,5 @@
-import { type AdminResource, hasAdminScope } from '#io/auth/admin-scopes.ts'
-import type { Grant } from '#io/auth/grant.ts'
+import { type AdminResource, hasAdminScope } from '#io/auth/tokens/admin-scopes.ts'
+import type { Grant } from '#io/auth/tokens/grant.ts'
 import type { TenantDirectory } from '../../base/tenants/tenant-directory.ts'
 import { ApiError } from './api-error.ts'
 

@@ -7,7 +7,7 @@ import type {
   HostWithoutCertificate,
 } from '../../ingress/certificates/port-tls.ts'
 import type { ServerConfig } from '../../settings.ts'
-import { isTcpOnly } from '../../tunnels/tcp-endpoint-advertiser.ts'
+import { isTcpOnly } from '../../tunnels/advertising/tcp-endpoint-advertiser.ts'
 import type { Tunnel } from '../../tunnels/tunnel.ts'
 import type { NodeServices, PrimaryServices } from '../feature.ts'
 import { loadBudget } from './ordering/order-plan.ts'

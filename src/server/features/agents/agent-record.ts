@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import type { Grant } from '#io/auth/grant.ts'
+import type { Grant } from '#io/auth/tokens/grant.ts'
 import { shapeValidator } from '#std/shape.ts'
 import {
   defineRecordKind,

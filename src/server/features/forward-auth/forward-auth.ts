@@ -1,5 +1,5 @@
 import { ENDPOINT_HEADER, TENANT_HEADER } from '#core/protocol/piko-headers.ts'
-import { DENIALS } from '#io/auth/denial.ts'
+import { DENIALS } from '#io/auth/gates/denial.ts'
 import { type RawHeaders, headerValues, isHeader } from '#core/http/headers.ts'
 import { withoutHopByHop } from '#core/http/hop-by-hop.ts'
 import { type LocalReply, requestError } from '#io/net/http/local-reply.ts'

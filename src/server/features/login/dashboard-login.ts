@@ -1,4 +1,4 @@
-import type { AdminScope, Grant } from '#io/auth/grant.ts'
+import type { AdminScope, Grant } from '#io/auth/tokens/grant.ts'
 import type { LocalRequest } from '#io/net/edge/local-request.ts'
 import type { LocalReply } from '#io/net/http/local-reply.ts'
 import { ApiError } from '../../admin/api/api-error.ts'

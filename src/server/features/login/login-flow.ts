@@ -14,7 +14,7 @@ import type { LoginConfig } from '../../ingress/access/login-settings.ts'
 import { Cookie } from '../../ingress/access/cookies.ts'
 import type { LoggedOutSessions } from './logged-out-sessions.ts'
 import { isCrossOrigin } from '#io/net/http/cross-origin.ts'
-import { type ProviderFailure, createPublicFailure } from '#io/auth/provider-failure.ts'
+import { type ProviderFailure, createPublicFailure } from '#io/auth/keys/provider-failure.ts'
 import { type OidcCallback, type LoginChallenge, OidcProvider } from './provider.ts'
 import { LoginCipher } from './login-cipher.ts'
 import {

@@ -1,6 +1,6 @@
 import * as library from 'openid-client'
 import { expect, test } from 'vitest'
-import { readMetadata } from '#io/auth/issuer-metadata.ts'
+import { readMetadata } from '#io/auth/keys/issuer-metadata.ts'
 import { createClientConfiguration } from './provider.ts'
 
 const ENTRA = 'https://login.microsoftonline.com'

@@ -1,10 +1,14 @@
 import { hash } from 'node:crypto'
 import type * as OpenId from 'openid-client'
-import { isMultiTenantIssuer, type IssuerMetadata, readMetadata } from '#io/auth/issuer-metadata.ts'
-import { readDocument } from '#io/auth/jwks-document.ts'
-import type { Claims } from '#io/auth/claims.ts'
+import {
+  isMultiTenantIssuer,
+  type IssuerMetadata,
+  readMetadata,
+} from '#io/auth/keys/issuer-metadata.ts'
+import { readDocument } from '#io/auth/keys/jwks-document.ts'
+import type { Claims } from '#io/auth/tokens/claims.ts'
 import type { Logger } from '#io/log/logger.ts'
-import { createProviderFetch, RESPONSE_BYTES_MAX } from '#io/auth/provider-fetch.ts'
+import { createProviderFetch, RESPONSE_BYTES_MAX } from '#io/auth/keys/provider-fetch.ts'
 import { ClientTlsFiles } from '#io/net/tls/client-tls-files.ts'
 import { clientNetwork } from '#std/client-network.ts'
 import { FairSemaphore } from '#std/fair-semaphore.ts'
@@ -15,7 +19,7 @@ import {
   toProviderFailure,
   type ProviderFailure,
   createPublicFailure,
-} from '#io/auth/provider-failure.ts'
+} from '#io/auth/keys/provider-failure.ts'
 
 /** A user's claims, from the ID token and the userinfo endpoint. */
 export interface ProvidedClaims {

@@ -1,6 +1,6 @@
 import { upstreamsToShed } from '#core/routing-table/rebalance.ts'
 import { parseNoBody, defineCall, createCallHandler, type Call } from '../../cluster/rpc/call.ts'
-import { getAvailablePeers } from '../../tunnels/rebalancer.ts'
+import { getAvailablePeers } from '../../tunnels/rebalancing/rebalancer.ts'
 import { type NodeServices, type PrimaryServices, definePrimaryFeature } from '../feature.ts'
 import { unknownNodeError } from './cluster-operations.ts'
 import type { ApiError } from '../../admin/api/api-error.ts'

@@ -1,6 +1,6 @@
 import { hash as digest, randomBytes } from 'node:crypto'
-import { DENIALS } from '#io/auth/denial.ts'
-import { whenResolved } from '#io/auth/port-gate.ts'
+import { DENIALS } from '#io/auth/gates/denial.ts'
+import { whenResolved } from '#io/auth/gates/port-gate.ts'
 import { readUsersFile } from '#io/auth/users-file.ts'
 import { FileWatch } from '#io/config/reload/file-watch.ts'
 import { headerValue, withoutHeader } from '#core/http/headers.ts'

@@ -1,6 +1,6 @@
 import { DEFAULT_ANNOUNCEMENT } from '#core/protocol/agent-announcement.ts'
-import { getMappedIssuer, type Grant } from '#io/auth/grant.ts'
-import { formatKeyFingerprint, isKeyFingerprint } from '#io/auth/key-fingerprint.ts'
+import { getMappedIssuer, type Grant } from '#io/auth/tokens/grant.ts'
+import { formatKeyFingerprint, isKeyFingerprint } from '#io/auth/keys/key-fingerprint.ts'
 import { asRouteKey } from '#core/routing-table/route-key.ts'
 import { shapeValidator } from '#std/shape.ts'
 import { compareCodeUnits } from '#std/natural-order.ts'

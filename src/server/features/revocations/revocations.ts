@@ -1,6 +1,6 @@
-import { isHashedAccountName } from '#io/auth/account.ts'
-import { formatKeyFingerprint, isKeyFingerprint } from '#io/auth/key-fingerprint.ts'
-import { revocationKey } from '#io/auth/revoked-tokens.ts'
+import { isHashedAccountName } from '#io/auth/tokens/account.ts'
+import { formatKeyFingerprint, isKeyFingerprint } from '#io/auth/keys/key-fingerprint.ts'
+import { revocationKey } from '#io/auth/tokens/revoked-tokens.ts'
 import { shapeValidator } from '#std/shape.ts'
 import {
   WRITE_RESULT_PROPERTIES,

@@ -1,4 +1,4 @@
-import type { Revocable } from '#io/auth/revoked-tokens.ts'
+import type { Revocable } from '#io/auth/tokens/revoked-tokens.ts'
 import { oncePerMicrotask } from '#io/net/loop/once-per-microtask.ts'
 import { BoundedMap } from '#std/bounded-map.ts'
 import { toError } from '#std/errors.ts'

@@ -1,4 +1,4 @@
-import { getAccountPrefixes } from '#io/auth/account.ts'
+import { getAccountPrefixes } from '#io/auth/tokens/account.ts'
 import type { ClusterNode } from '#core/routing-table/node.ts'
 import type { RouteKey } from '#core/routing-table/route-key.ts'
 import { loadValue } from '#io/config/read/load-config.ts'

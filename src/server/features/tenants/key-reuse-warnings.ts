@@ -1,6 +1,6 @@
-import { hasFixedKeys } from '#io/auth/key-sources.ts'
+import { hasFixedKeys } from '#io/auth/keys/key-sources.ts'
 import type { AuthConfig } from '#io/auth/settings.ts'
-import { type KeyHolder, type SharedKey, KeyHolderIndex } from '#io/auth/key-holder-index.ts'
+import { type KeyHolder, type SharedKey, KeyHolderIndex } from '#io/auth/keys/key-holder-index.ts'
 import { type ProblemDetails, PROBLEMS_PER_CODE_MAX } from '../../base/problems/problem-list.ts'
 import type { NodeServices } from '../feature.ts'
 

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { coversHost } from '#io/auth/host-grant.ts'
+import { coversHost } from '#io/auth/tokens/host-grant.ts'
 import {
   isAuthEnabled,
   isNonEmpty,

@@ -1,5 +1,5 @@
-import { EXPIRING_TOKENS_MAX, expiresSoon, type TokenUse } from '#io/auth/expiring-tokens.ts'
-import type { Grant } from '#io/auth/grant.ts'
+import { EXPIRING_TOKENS_MAX, expiresSoon, type TokenUse } from '#io/auth/tokens/expiring-tokens.ts'
+import type { Grant } from '#io/auth/tokens/grant.ts'
 import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
 import type { ProblemDetails } from '../../base/problems/problem-list.ts'
 import { createCallHandler, defineCall, parseNoBody } from '../../cluster/rpc/call.ts'

@@ -1,4 +1,4 @@
-import { ANONYMOUS_PREFIX } from '#io/auth/account.ts'
+import { ANONYMOUS_PREFIX } from '#io/auth/tokens/account.ts'
 import { isReservedName } from '#std/reserved-name.ts'
 import { type RouteKey, asRouteKey } from '#core/routing-table/route-key.ts'
 import {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { RevokedTokens } from '#io/auth/revoked-tokens.ts'
+import { RevokedTokens } from '#io/auth/tokens/revoked-tokens.ts'
 import { callerFromClaims } from './caller.ts'
 import { findUnmetCondition } from './rules/claim-conditions.ts'
 

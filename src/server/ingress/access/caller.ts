@@ -1,6 +1,6 @@
 import { type CallerSettings, getVerifiedEmail } from '#io/auth/caller-settings.ts'
-import { getAliases, type Claims, getClaimValues } from '#io/auth/claims.ts'
-import type { Revocable } from '#io/auth/revoked-tokens.ts'
+import { getAliases, type Claims, getClaimValues } from '#io/auth/tokens/claims.ts'
+import type { Revocable } from '#io/auth/tokens/revoked-tokens.ts'
 
 /**
  * The authenticated sender of a request. Values may be any string, since they are escaped for

@@ -1,4 +1,4 @@
-import type { Identity } from '#io/auth/port-gate.ts'
+import type { Identity } from '#io/auth/gates/port-gate.ts'
 import type { RawHeaders } from '#core/http/headers.ts'
 import type { AccessRequest, Verdict } from './access-request.ts'
 

@@ -1,9 +1,9 @@
 import { hash } from 'node:crypto'
-import { findCredentials } from '#io/auth/credentials.ts'
-import { DENIALS, type Denied } from '#io/auth/denial.ts'
-import { SHARE_LINK_CHARACTERS_MAX } from '#io/auth/link-claim.ts'
-import { type Identity, whenResolved } from '#io/auth/port-gate.ts'
-import type { ProxyGate } from '#io/auth/proxy-gate.ts'
+import { findCredentials } from '#io/auth/gates/credentials.ts'
+import { DENIALS, type Denied } from '#io/auth/gates/denial.ts'
+import { SHARE_LINK_CHARACTERS_MAX } from '#io/auth/tokens/link-claim.ts'
+import { type Identity, whenResolved } from '#io/auth/gates/port-gate.ts'
+import type { ProxyGate } from '#io/auth/gates/proxy-gate.ts'
 import { headerValue } from '#core/http/headers.ts'
 import { mayUseAmbientCredentials } from '#io/net/http/cross-origin.ts'
 import {
@@ -65,7 +65,7 @@ export interface ShareLinksOptions {
 
 /**
  * Share links: lets a browser authenticate with a Piko token that has the link claim
- * (`io/auth/link-claim.ts`).
+ * (`io/auth/tokens/link-claim.ts`).
  *
  *     GET /a?piko-link=<token> ─▶ 303 to /a, with the token in a cookie
  *     GET /a with the cookie   ─▶ becomes the request's token, which later steps check

@@ -5,8 +5,8 @@ import {
   RESUME_HEADER,
   RESUME_TICKET_HEADER,
 } from '#core/protocol/piko-headers.ts'
-import type { Grant } from '#io/auth/grant.ts'
-import type { Revocable } from '#io/auth/revoked-tokens.ts'
+import type { Grant } from '#io/auth/tokens/grant.ts'
+import type { Revocable } from '#io/auth/tokens/revoked-tokens.ts'
 import type { RouteKey } from '#core/routing-table/route-key.ts'
 import {
   headerValue,

@@ -1,4 +1,4 @@
-import { SHARE_LINK_PARAMETER } from '#io/auth/link-claim.ts'
+import { SHARE_LINK_PARAMETER } from '#io/auth/tokens/link-claim.ts'
 import { isHeader, type RawHeaders } from '#core/http/headers.ts'
 import { URL_HEADERS } from '#io/log/header-log-filter.ts'
 

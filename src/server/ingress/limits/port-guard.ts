@@ -1,5 +1,5 @@
 import type { Server, Socket } from 'node:net'
-import { isBadTokenResponse } from '#io/auth/denial.ts'
+import { isBadTokenResponse } from '#io/auth/gates/denial.ts'
 import { DescriptorReserve } from '#io/net/limits/descriptor-reserve.ts'
 import { type LocalReply, serializeReply, requestError } from '#io/net/http/local-reply.ts'
 import { BanManager, type BannedAddress } from '#io/net/limits/bans.ts'

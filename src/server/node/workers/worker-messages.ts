@@ -5,9 +5,9 @@ import type { PeerEvent } from '../../cluster/membership/membership-events.ts'
 import type { SharedRecord } from '../../state/records/store/record.ts'
 import type { CallResponse, CallPreamble } from '../../cluster/rpc/call-handlers.ts'
 import type { ProcessUsage } from '../../base/tenants/quotas.ts'
-import type { ListenerRef } from '../../tunnels/expected-listeners.ts'
+import type { ListenerRef } from '../../tunnels/rebalancing/expected-listeners.ts'
 import type { NodeRedialRequest } from '../../tunnels/tunnel-set.ts'
-import type { EndpointRoute } from '../../tunnels/restart-holds.ts'
+import type { EndpointRoute } from '../../tunnels/advertising/restart-holds.ts'
 import type { DrainSteps } from './drain-steps.ts'
 
 /** A change to a gossip key that a worker advertises. An undefined value withdraws the key. */

@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer'
 import { ok } from 'node:assert/strict'
 import fc from 'fast-check'
-import { parseJwks } from '#io/auth/jwks-document.ts'
+import { parseJwks } from '#io/auth/keys/jwks-document.ts'
 import { damaged, mostly } from '../damage.ts'
 import { fuzzTarget } from '../fuzz-target.ts'
 

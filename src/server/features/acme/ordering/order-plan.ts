@@ -1,4 +1,4 @@
-import { parseAccountName } from '#io/auth/account.ts'
+import { parseAccountName } from '#io/auth/tokens/account.ts'
 import { getTenantDomains } from '#io/auth/settings.ts'
 import { formatTimestamp } from '../../../admin/api/schema.ts'
 import type { ListedCertificate, Validity } from '../../../ingress/certificates/certificate-list.ts'

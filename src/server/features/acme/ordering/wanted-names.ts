@@ -1,5 +1,5 @@
 import { domainToUnicode } from 'node:url'
-import { parseAccountName } from '#io/auth/account.ts'
+import { parseAccountName } from '#io/auth/tokens/account.ts'
 import { getTenantDomains } from '#io/auth/settings.ts'
 import type { ClusterTable } from '#core/routing-table/cluster-table.ts'
 import type { RouteKey } from '#core/routing-table/route-key.ts'

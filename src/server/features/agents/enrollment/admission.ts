@@ -1,4 +1,4 @@
-import { matchesEndpointPattern } from '#io/auth/grant.ts'
+import { matchesEndpointPattern } from '#io/auth/tokens/grant.ts'
 import type { LocalReply, ReplyHeaders } from '#io/net/http/local-reply.ts'
 import {
   agentKey,

@@ -1,4 +1,4 @@
-import type { Verdict } from '#io/auth/jwt-verifier.ts'
+import type { Verdict } from '#io/auth/tokens/jwt-verifier.ts'
 import { unverifiedClaims } from '#io/net/http/token-claims.ts'
 import { agentKey, splitAgentKey } from '../agent-record.ts'
 import type { EnrolledAgent, AgentIndex } from './agent-index.ts'

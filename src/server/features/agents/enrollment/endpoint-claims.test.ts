@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { matchesEndpointPattern } from '#io/auth/grant.ts'
+import { matchesEndpointPattern } from '#io/auth/tokens/grant.ts'
 import { EndpointClaims } from './endpoint-claims.ts'
 
 const pattern = fc.stringMatching(/^[ab-]{1,6}\*?$/)

@@ -1,4 +1,4 @@
-import { matchesEndpointPattern } from '#io/auth/grant.ts'
+import { matchesEndpointPattern } from '#io/auth/tokens/grant.ts'
 import { oncePerMicrotask } from '#io/net/loop/once-per-microtask.ts'
 import { describeError } from '#std/errors.ts'
 import { createCallHandler } from '../../../cluster/rpc/call.ts'

@@ -1,4 +1,4 @@
-import { matchesEndpointPattern } from '#io/auth/grant.ts'
+import { matchesEndpointPattern } from '#io/auth/tokens/grant.ts'
 import type { RecordStore } from '../../../state/records/record-store.ts'
 import { type AgentRecord, splitAgentKey } from '../agent-record.ts'
 import { JOIN_KEY } from './join-key.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { RevokedTokens } from '#io/auth/revoked-tokens.ts'
+import { RevokedTokens } from '#io/auth/tokens/revoked-tokens.ts'
 import { requestError, localReply } from '#io/net/http/local-reply.ts'
 import { createAccessCheck } from '../access-check.ts'
 import { RuleEvaluator, joinChallenges } from './rule-evaluator.ts'

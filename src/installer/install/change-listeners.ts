@@ -1,0 +1,209 @@
+import { join, resolve } from 'node:path'
+import { validateEnrollment } from '#agent/enrollment-settings.ts'
+import { agentConfig } from '#agent/settings.ts'
+import { parseFlags } from '#io/config/read/flags.ts'
+import { type Section, section } from '#io/config/schema/section.ts'
+import { parseUnixPath } from '#io/net/socket/socket-dialer.ts'
+import { isAgentName } from '#core/protocol/enrollment.ts'
+import { defaultAgentName } from '#sdk/enrollment/machine.ts'
+import { checkAgentArguments } from '#agent/agent-arguments.ts'
+import { UsageError } from '#io/command/usage.ts'
+import { getSlots, listAgentNames } from './installation.ts'
+import {
+  type AgentIdentity,
+  type InstalledAgent,
+  readEnrolledName,
+  readInstalledAgents,
+} from './installed-agents.ts'
+import {
+  formatListenerFiles,
+  LISTENER_CONFIG_FILE,
+  type ListenerArguments,
+  splitAgentArguments,
+} from './listener-files.ts'
+import type { Machine } from './machine.ts'
+import {
+  AGENT_SCHEMAS,
+  buildService,
+  buildUnitFlags,
+  type InstallInvocation,
+  peekSettings,
+  readAgentService,
+  RETRY_REFUSED_FLAG,
+  type Settings,
+} from './read-service.ts'
+import { defaultStateDir, getAgentServiceNames } from './service-names.ts'
+import type { Service } from './service-plan.ts'
+
+/** The agent that a command asks for. The `name` and `stateDir` are empty unless they are given. */
+interface RequestedAgent extends AgentIdentity {
+  readonly serviceName: string | undefined
+  readonly endpointId: string
+}
+
+/**
+ * Builds the service for `piko install agent`. An enrolled identity has one key, and so one
+ * service: if that is installed, the listener is added to it.
+ */
+export function readAgentWithListener(invocation: InstallInvocation): Service {
+  const { argv, installFlags, machine, cwd } = invocation
+  const { listener, agentFlags, fileFlags, getFlag } = splitAgentArguments(argv, [installFlags])
+  const { protocol, endpointId } = listener
+  const root = AGENT_SCHEMAS.get(protocol)
+  if (root === undefined || protocol === 'start' || fileFlags.length > 0)
+    return readAgentService(invocation)
+  const { connect, stateDir } = peekSettings(root, invocation) as Required<Settings>
+  if (connect.token.isSet) return readAgentService(invocation)
+  checkAgentArguments(protocol, parseFlags([root, installFlags], argv).positionals.slice(1))
+  const request = {
+    ...connect,
+    stateDir: stateDir && resolve(cwd, stateDir),
+    serviceName: getFlag('name'),
+    endpointId,
+  }
+  const agent = findAgent(request, machine)
+  if (agent === undefined) {
+    const nameFlags = findUninstalledAgents(request, machine).map((name) => `--name=${name}`)
+    return readAgentService({ ...invocation, argv: [...nameFlags, ...argv] })
+  }
+  const kept = agent.listeners.filter((other) => other.endpointId !== endpointId)
+  const isPlainUpgrade =
+    agent.configFile === undefined
+      ? kept.length === 0 && !agent.hasListenerFiles
+      : agent.name === (request.serviceName ?? endpointId)
+  if (isPlainUpgrade)
+    return readAgentService({ ...invocation, argv: [`--name=${agent.name}`, ...argv] })
+  checkListener(agent, listener)
+  const service = rebuildAgent(agent, [...kept, listener], { ...invocation, argv: agentFlags })
+  return {
+    ...service,
+    listenerChange: {
+      added: endpointId,
+      isReplacement: kept.length < agent.listeners.length,
+      kept: kept.map((other) => other.endpointId),
+    },
+  }
+}
+
+/** Builds the service that remains when an agent loses one of several listeners. */
+export function readAgentWithoutListener(
+  agent: InstalledAgent,
+  endpointId: string,
+  machine: Machine,
+): Service {
+  const kept = agent.listeners.filter((other) => other.endpointId !== endpointId)
+  const invocation = { argv: [], installFlags: section({}), env: {}, cwd: '/', machine }
+  const listenerChange = { removed: endpointId, kept: kept.map((other) => other.endpointId) }
+  return { ...rebuildAgent(agent, kept, invocation), listenerChange }
+}
+
+/** Finds the installed agent that has the requested identity and URL. */
+function findAgent(request: RequestedAgent, machine: Machine): InstalledAgent | undefined {
+  const { serviceName, endpointId, stateDir } = request
+  const agents = readInstalledAgents(machine)
+  const namedAgents = agents.filter(({ name }) => name === (serviceName ?? endpointId))
+  const isNamed = serviceName !== undefined || listAgentNames(machine).includes(endpointId)
+  return (isNamed ? namedAgents : agents).find(({ identity, listeners, hasListenerFiles }) => {
+    if (identity === undefined || !['', identity.name].includes(request.name)) return false
+    if (stateDir !== '' && machine.realPath(stateDir) !== machine.realPath(identity.stateDir))
+      return false
+    // A command that names the service may move all of its listeners to another URL.
+    if (isNamed && hasListenerFiles) return true
+    if (normalizeUrl(identity.url) !== normalizeUrl(request.url)) return false
+    if (!['', identity.tenantId].includes(request.tenantId)) return false
+    const hasEndpoint = listeners.some((listener) => listener.endpointId === endpointId)
+    return isNamed || stateDir !== '' || hasEndpoint || identity.name === getEnrollmentName(request)
+  })
+}
+
+/** Returns the names of uninstalled services whose state directory still has the identity's key. */
+function findUninstalledAgents(request: RequestedAgent, machine: Machine): string[] {
+  const { serviceName, stateDir, endpointId } = request
+  const installedNames = listAgentNames(machine)
+  if (serviceName !== undefined || stateDir !== '' || installedNames.includes(endpointId)) return []
+  const getName = (name: string): string =>
+    readEnrolledName(defaultStateDir(getAgentServiceNames(name)), machine)
+  const names = machine
+    .list('/var/lib')
+    .flatMap((directory) => /^piko-agent-(\w[\w.-]{0,63})$/.exec(directory)?.[1] ?? [])
+    .filter((name) => !installedNames.includes(name) && getName(name) !== '')
+  if (names.includes(endpointId)) return []
+  return names.filter((name) => getName(name) === getEnrollmentName(request))
+}
+
+function getEnrollmentName({ name, endpointId }: RequestedAgent): string {
+  const [prefix = ''] = endpointId.split('--')
+  return name || (isAgentName(prefix) ? prefix : defaultAgentName())
+}
+
+function normalizeUrl(url: string): string {
+  return new URL(url).href.replace(/\/+$/, '')
+}
+
+function checkListener(
+  agent: InstalledAgent,
+  { protocol, endpointId, flags }: ListenerArguments,
+): void {
+  const { unit, privateDir } = getAgentServiceNames(agent.name)
+  if (agent.configFile !== undefined)
+    throw new UsageError(`${unit} already runs this agent; add the listener to ${agent.configFile}`)
+  const names = new Set(flags.map(getSettingName))
+  if (protocol === 'network' && !names.has('--allow'))
+    throw new UsageError('a network listener requires --allow')
+  const lostFlag = agent.listeners
+    .flatMap((listener) => (listener.endpointId === endpointId ? listener.flags : []))
+    .find((flag) => flag.includes(privateDir) && !names.has(getSettingName(flag)))
+  if (lostFlag === undefined) return
+  throw new UsageError(
+    `${endpointId} was installed with ${lostFlag.split('=')[0]}; pass it again, or run ` +
+      `"piko uninstall agent --endpoint ${endpointId}" first`,
+  )
+}
+
+/** Returns the same name for a flag and its `-file` variant. */
+function getSettingName(flag: string): string {
+  return flag.replace(/(-file)?=.*/s, '')
+}
+
+/** Builds the service with these listeners. It keeps the settings that `changes` does not set. */
+function rebuildAgent(
+  agent: InstalledAgent,
+  listeners: readonly ListenerArguments[],
+  changes: InstallInvocation,
+): Service {
+  const names = getAgentServiceNames(agent.name)
+  const changedNames = new Set(changes.argv.map(getSettingName))
+  if (changes.env['PIKO_JOIN_KEY']) changedNames.add('--connect.join-key')
+  const argv = [
+    ...agent.agentFlags.filter((flag) => !changedNames.has(getSettingName(flag))),
+    ...changes.argv,
+    ...(agent.identity ? [`--state-dir=${agent.identity.stateDir}`] : []),
+  ]
+  const { privateDir } = getSlots(names, changes.machine).next
+  const service = buildService(
+    {
+      names,
+      words: ['agent', 'start', `--config.path=${join(privateDir, LISTENER_CONFIG_FILE)}`],
+      root: section(agentConfig.fields, { check: validateEnrollment }),
+      extraFlags: [RETRY_REFUSED_FLAG],
+    },
+    { ...changes, argv, env: { ...agent.env, ...changes.env } },
+  )
+  const privateFiles = new Map(service.privateFiles)
+  const copyFiles = (listener: ListenerArguments, index: number): ListenerArguments => {
+    const root = AGENT_SCHEMAS.get(listener.protocol) as Section
+    const flags = buildUnitFlags(
+      parseFlags([root], listener.flags),
+      changes,
+      root,
+      (flag, content) => {
+        privateFiles.set(`listener-${index}.${flag}`, content)
+        return join(privateDir, `listener-${index}.${flag}`)
+      },
+    )
+    return { ...listener, flags: [...flags] }
+  }
+  for (const file of formatListenerFiles(listeners.map(copyFiles))) privateFiles.set(...file)
+  const unixSockets = listeners.flatMap(({ addr = '' }) => parseUnixPath(addr) ?? [])
+  return { ...service, privateFiles, unixSockets }
+}

@@ -1,0 +1,160 @@
+import { dirname, join } from 'node:path'
+import { UsageError } from '#io/command/usage.ts'
+import { isVisibleToServices, isWritableOnlyByRoot } from './file-access.ts'
+import { getSlots } from './installation.ts'
+import { commandStep, type Machine, type Step } from './machine.ts'
+import type { ServiceNames } from './service-names.ts'
+import { LIB_DIR, PROGRAM_PATH, UNIT_DIR } from './unit-file.ts'
+
+const COPY = ['install', '-D', '-m', '755'] as const
+
+/** The paths at which an update replaces Node in place. */
+const SYSTEM_NODES = ['/usr/bin/node', '/usr/local/bin/node']
+
+const SHARED_NODE = join(LIB_DIR, 'node')
+const SHARED_BUNDLE = join(LIB_DIR, 'piko')
+/** Takes the bundle's place at PROGRAM_PATH if the bundle's shebang would not find Node. */
+const LAUNCHER = `#!/bin/sh\nexec ${SHARED_NODE} ${SHARED_BUNDLE} "$@"\n`
+const WRITE_LAUNCHER: Step = { file: PROGRAM_PATH, content: LAUNCHER, mode: 0o755, isSecret: false }
+
+/** The files of the running program. `node` is undefined for a standalone executable. */
+export interface ProgramFiles {
+  readonly file: string
+  readonly node: string | undefined
+}
+
+/** Plans a service's own copy of the program, which neither npm nor other services change. */
+export function planProgramCopy(
+  { file, node }: ProgramFiles,
+  programDir: string,
+  machine: Machine,
+): Step[] {
+  const steps = [commandStep(...COPY, file, join(programDir, 'piko'))]
+  if (node === undefined) return steps
+  const target = join(programDir, 'node')
+  const linkTarget = findNodeLinkTarget(node, machine)
+  return [
+    ...steps,
+    linkTarget === undefined
+      ? commandStep(...COPY, node, target)
+      : commandStep('ln', '-s', linkTarget, target),
+  ]
+}
+
+/**
+ * Plans the update of /usr/local/bin/piko, which operators and units without a slot run. For a
+ * global npm package, it becomes a symlink: a copy comes first in PATH and hides npm's upgrades.
+ */
+export function planSharedProgram(
+  { file, node }: ProgramFiles,
+  { programDir, unit }: Readonly<Record<'programDir' | 'unit', string>>,
+  machine: Machine,
+): { readonly steps: readonly Step[]; readonly notes: readonly string[] } {
+  const steps =
+    node === undefined ? [] : planReplace(SHARED_NODE, ['ln', '-fP', join(programDir, 'node')])
+  const dependentUnit = findDependentUnit(unit, machine)
+  const isReadable = dependentUnit === undefined || isVisibleToServices(file, machine)
+  if (isReadable && machine.realPath(PROGRAM_PATH) === file) return { steps, notes: [] }
+  const needsLauncher = node !== undefined && findSystemNode(node, machine) === undefined
+  // A link in root's PATH would give root to whoever can write to its target.
+  const canLink = isReadable && isWritableOnlyByRoot(file, machine)
+  const isFromNpm = file.includes('/lib/node_modules/')
+  const command = isFromNpm && canLink ? ['ln', '-sf', file] : [...COPY, join(programDir, 'piko')]
+  const reason = isReadable
+    ? `users other than root can change ${file}; run that file to install an upgrade`
+    : `${dependentUnit} runs it and cannot read ${file}; run piko install for that service too`
+  const note = `${PROGRAM_PATH} is a copy that npm does not upgrade, because ${reason}`
+  return {
+    steps: [
+      ...steps,
+      commandStep('mkdir', '-p', dirname(PROGRAM_PATH)),
+      ...planReplace(needsLauncher ? SHARED_BUNDLE : PROGRAM_PATH, command),
+      ...(needsLauncher ? [WRITE_LAUNCHER] : []),
+    ],
+    notes: isFromNpm && !canLink ? [note] : [],
+  }
+}
+
+/**
+ * Plans replacing /usr/local/bin/piko with a slot's upgraded program, unless npm manages that
+ * command or another service runs it.
+ */
+export function planSharedUpgrade(names: ServiceNames, machine: Machine): Step[] {
+  const { unit } = names
+  const {
+    previous: { programDir },
+    next: replaced,
+  } = getSlots(names, machine)
+  const head = machine.read(PROGRAM_PATH)?.toString('latin1', 0, LAUNCHER.length) ?? ''
+  const path = head === LAUNCHER ? SHARED_BUNDLE : PROGRAM_PATH
+  const isSymlink = machine.realPath(path) !== join(machine.realPath(dirname(path)), 'piko')
+  const isBundle = machine.stat(join(programDir, 'node')) !== undefined
+  const isSameKind = isBundle === head.startsWith('#!')
+  if (isSymlink || !isSameKind || findDependentUnit(unit, machine) !== undefined) return []
+  const [sharedNode, oldNode, newNode] = [LIB_DIR, replaced.programDir, programDir].map(
+    (directory) => machine.stat(join(directory, 'node'))?.ino,
+  )
+  const followsNode = sharedNode === oldNode && sharedNode !== newNode
+  return [
+    ...(followsNode ? planReplace(SHARED_NODE, ['ln', '-fP', join(programDir, 'node')]) : []),
+    ...planReplace(path, [...COPY, join(programDir, 'piko')]),
+  ]
+}
+
+/** Finds another service that runs PROGRAM_PATH. */
+function findDependentUnit(unit: string, machine: Machine): string | undefined {
+  return machine
+    .list(UNIT_DIR)
+    .filter((name) => name !== unit && name.endsWith('.service'))
+    .find((name) => machine.read(join(UNIT_DIR, name))?.includes(PROGRAM_PATH))
+}
+
+/** Replaces a file atomically. `command` creates the file that is given as its last argument. */
+function planReplace(path: string, command: readonly string[]): Step[] {
+  return [
+    commandStep(...command, `${path}.new`),
+    commandStep('sync', '-f', dirname(path)),
+    commandStep('mv', '-f', `${path}.new`, path),
+  ]
+}
+
+/** Returns the system-wide path of a Node binary, or undefined if it is installed elsewhere. */
+function findSystemNode(node: string, machine: Machine): string | undefined {
+  if (!isSafeForServices(node, machine)) return undefined
+  // Fedora's /usr/bin/node is a symlink to a versioned name, such as /usr/bin/node-22.
+  return SYSTEM_NODES.find(
+    (path) => machine.realPath(path) === node && dirname(path) === dirname(node),
+  )
+}
+
+/**
+ * Returns the path through which a service can link to the running Node, or undefined if the
+ * service needs a copy. Version managers and snapd delete old versions, so a copy is the default.
+ * Throws if neither would work.
+ */
+function findNodeLinkTarget(node: string, machine: Machine): string | undefined {
+  const libraries = listNonSystemLibraries(machine)
+  // A copy would not find libraries by their path relative to the binary.
+  const hasOwnLibraries = libraries.some((path) => path.startsWith(`${dirname(dirname(node))}/`))
+  const unsafePath = [...libraries, ...(hasOwnLibraries ? [node] : [])].find(
+    (path) => !isSafeForServices(path, machine),
+  )
+  if (unsafePath !== undefined) {
+    throw new UsageError(
+      `a service cannot use this Node, because it needs ${unsafePath}, which is private or ` +
+        'writable by users other than root; use Node from your distribution, nodejs.org or nvm',
+    )
+  }
+  const stablePath = node.replace(/(?<=\/snap\/[^/]+\/)x?\d+(?=\/)/, 'current')
+  return findSystemNode(node, machine) ?? (hasOwnLibraries ? stablePath : undefined)
+}
+
+/** Lists the shared libraries that this process has loaded from outside /lib and /usr/lib. */
+function listNonSystemLibraries(machine: Machine): string[] {
+  const paths = String(machine.read('/proc/self/maps') ?? '').match(/\/.*\.so[.\d]*$/gm) ?? []
+  return paths.filter((path) => !/^(\/usr)?\/lib(64)?\//.test(path))
+}
+
+function isSafeForServices(path: string, machine: Machine): boolean {
+  return isVisibleToServices(path, machine) && isWritableOnlyByRoot(path, machine)
+}

@@ -1,0 +1,94 @@
+import { realpathSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { isSea } from 'node:sea'
+import { listen } from '#io/net/socket/listen.ts'
+import { describeError, errorCode } from '#std/errors.ts'
+import type { CommandContext } from '#io/command/command.ts'
+import { ExitCode } from '#io/command/exit-code.ts'
+import { applyInstall } from './apply-install.ts'
+import { describeUpgrade } from './describe-upgrade.ts'
+import { lookUpId } from './file-access.ts'
+import { readInstallation } from './installation.ts'
+import { commandStep, LOCAL_MACHINE as machine } from './machine.ts'
+import type { ProgramFiles } from './program-plan.ts'
+import { readUpdates } from './read-updates.ts'
+import { getDetachedArguments, runDetached, withJournal } from './run-detached.ts'
+import { type InstallPlan, planInstall, type Service } from './service-plan.ts'
+import { formatSteps } from './systemd.ts'
+
+const TCP_LISTEN_STATE = '0A'
+
+/** Plans an installation, and prints the plan or applies it in a detached process. */
+export async function runInstall(
+  requestedService: Service,
+  { argv, isDryRun }: { readonly argv: readonly string[]; readonly isDryRun: boolean },
+  context: CommandContext,
+): Promise<number> {
+  const service = {
+    ...requestedService,
+    ...readUpdates(requestedService, { argv, env: context.env }, machine),
+  }
+  const plan = planInstall(service, getProgramFiles(), machine)
+  // The detached process plans again, once no other installation can change the machine.
+  if (!isDryRun && getDetachedArguments(context) === undefined)
+    return runDetached(['install', service.names.program], argv, context)
+  for (const note of plan.notes) context.warn(`note: ${note}\n`)
+  const summary = describeUpgrade(service, readInstallation(service.names, machine), machine)
+  if (isDryRun) {
+    context.print(summary.replaceAll(/^(?=.)/gm, '# ') + formatPlan(service, plan))
+    return ExitCode.ok
+  }
+  await checkNewPorts(service)
+  const journaledContext = withJournal(context)
+  journaledContext.print(summary)
+  return applyInstall(service, plan, journaledContext).catch((error: unknown) => {
+    journaledContext.warn(`piko: ${describeError(error)}\n`)
+    return ExitCode.failure
+  })
+}
+
+function getProgramFiles(): ProgramFiles {
+  if (isSea()) return { file: process.execPath, node: undefined }
+  const file = realpathSync(process.argv[1] as string)
+  if (file.endsWith('.ts'))
+    throw new Error('cannot install from source files; build the program first with "make piko"')
+  return { file, node: process.execPath }
+}
+
+function formatPlan({ names }: Service, { prepare, trial, commit, rollback }: InstallPlan): string {
+  const restart = commandStep('systemctl', 'restart', names.unit)
+  const steps = formatSteps([...prepare, ...trial, restart, ...commit])
+  if (rollback === undefined) return steps
+  const rollbackSteps = formatSteps([...rollback, restart]).replaceAll(/^(?=.)/gm, '#   ')
+  return `${steps}# If the restart fails, these steps follow it instead:\n${rollbackSteps}`
+}
+
+/**
+ * Rejects an upgrade to a port that another program uses. A rollback could not undo that, because
+ * the previous program reads the same configuration file.
+ */
+async function checkNewPorts({ names, socketAddresses }: Service): Promise<void> {
+  const installed = readInstallation(names, machine)
+  // A hand-written unit may run as another user, so its ports cannot be recognized.
+  if (installed?.isHandWritten !== false) return
+  const ownPorts = new Set([
+    ...installed.socketUnits.map((unit) => Number(/(\d+)\.socket$/.exec(unit)?.[1])),
+    ...listListeningPorts(lookUpId(names.user, '/etc/passwd', machine)),
+  ])
+  for (const address of socketAddresses.filter(({ port }) => !ownPorts.has(port))) {
+    const server = createServer()
+    await listen(server, address, 'new').catch((error: unknown) => {
+      if (error instanceof Error && errorCode(error.cause) === 'EADDRINUSE') throw error
+    })
+    server.close()
+  }
+}
+
+/** Returns the TCP ports on which a user's processes listen. */
+function listListeningPorts(uid: number): number[] {
+  return ['/proc/net/tcp', '/proc/net/tcp6']
+    .flatMap((path) => String(machine.read(path) ?? '').split('\n'))
+    .map((line) => line.trim().split(/\s+/))
+    .filter((columns) => columns[3] === TCP_LISTEN_STATE && Number(columns[7]) === uid)
+    .map(([, localAddress = '']) => Number.parseInt(localAddress.slice(-4), 16))
+}

@@ -1,0 +1,395 @@
+import { join, resolve } from 'node:path'
+import { formatHostPort, type HostPort } from '#std/host-port.ts'
+import { UsageError } from '#io/command/usage.ts'
+import { type FileAccess, planFileAccess, lookUpId } from './file-access.ts'
+import {
+  getSlots,
+  getTemplatePath,
+  type Installation,
+  readInstallation,
+  type Slot,
+  listAgentNames,
+} from './installation.ts'
+import { LISTENER_CONFIG_FILE } from './listener-files.ts'
+import { commandStep, fileStep, type Machine, type Step } from './machine.ts'
+import { planProgramCopy, planSharedProgram, type ProgramFiles } from './program-plan.ts'
+import {
+  defaultStateDir,
+  type ServiceNames,
+  getAgentServiceNames,
+  SERVER_SERVICE_NAMES,
+} from './service-names.ts'
+import { getSocketUnit, SOCKET_TEMPLATE, SOCKET_TEMPLATE_NAME } from './socket-units.ts'
+import {
+  formatVariable,
+  generateUnitFile,
+  INSTALL_MARKER,
+  quoteExecArgument,
+  TRIAL_TIMEOUT,
+  TRIAL_UNIT_DIR,
+  UNIT_DIR,
+} from './unit-file.ts'
+import { getStatusDirective, planUpdateFiles, planUpdateTimer } from './update-plan.ts'
+import type { UpdateSettings } from './update-settings.ts'
+
+const SOCKET_TEMPLATE_PATH = join(UNIT_DIR, SOCKET_TEMPLATE_NAME)
+
+/** A program and the settings to run it with. `argv` contains no secrets. */
+export interface Service {
+  readonly names: ServiceNames
+  readonly argv: readonly string[]
+  /** The contents of the slot's `privateDir`, by file name. */
+  readonly privateFiles: ReadonlyMap<string, string | Buffer>
+  readonly variables: ReadonlyMap<string, string>
+  readonly cwd: string
+  readonly configFile: string | undefined
+  /** The files that the service reads in place. */
+  readonly referencedFiles: readonly string[]
+  /** The Unix sockets that an agent forwards to. */
+  readonly unixSockets: readonly string[]
+  /** The state directory. Empty for an agent that does not use enrollment. */
+  readonly stateDir: string
+  readonly gracePeriodMs: number
+  readonly isClusterNode: boolean
+  /** The addresses for systemd to keep open while the service restarts. */
+  readonly socketAddresses: readonly HostPort[]
+  /** Notes to print for the operator. */
+  readonly notes: readonly string[]
+  /** Set for an installed agent that gains or loses a listener, and keeps its other settings. */
+  readonly listenerChange?: ListenerChange
+  /** Set for an agent with automatic updates. */
+  readonly updates?: UpdateSettings | undefined
+}
+
+/** Listeners, by endpoint ID. */
+export interface ListenerChange {
+  readonly added?: string
+  /** Whether `added` replaces a listener of the same endpoint. */
+  readonly isReplacement?: boolean
+  readonly removed?: string
+  readonly kept: readonly string[]
+}
+
+/**
+ * The steps of an installation, by phase.
+ *
+ *     prepare ──▶ trial ──▶ restart ──running──▶ commit
+ *                              └──────failed───▶ rollback ──▶ restart
+ *
+ * The machine boots the previous installation until `commit` renames the new unit into place, and
+ * the new one from then on. Both are complete on disk at that moment.
+ */
+export interface InstallPlan extends Pick<FileAccess, 'isConfigFileMounted'> {
+  /** Copies the program into the unused slot. Does not affect the running service. */
+  readonly prepare: readonly Step[]
+  /** Completes the slot, and makes systemd use it until the next boot. */
+  readonly trial: readonly Step[]
+  readonly commit: readonly Step[]
+  /** Undefined if there is no previous installation. */
+  readonly rollback: readonly Step[] | undefined
+  /** Removes an agent whose first installation fails. Keeps its key, which may be enrolled. */
+  readonly discard: readonly Step[] | undefined
+  readonly notes: readonly string[]
+}
+
+/** Plans the steps that install or upgrade a service. */
+export function planInstall(
+  service: Service,
+  program: ProgramFiles,
+  machine: Machine,
+): InstallPlan {
+  const { names, stateDir } = service
+  const { unit, user } = names
+  const installed = readInstallation(names, machine)
+  checkStateDirUnshared(service, machine)
+  const slot = getSlots(names, machine).next
+  const hasDefaultState = stateDir === defaultStateDir(names)
+  const wasInstalledByPiko = installed?.isHandWritten === false
+  if (wasInstalledByPiko) checkSecretsPreserved(service, installed, machine)
+  else if (installed && !hasDefaultState)
+    checkPreviousStateDir(service, installed.unitText, machine)
+  const ownsStateDir = stateDir !== '' && !hasDefaultState
+  const access = planFileAccess({ ...service, user, ownsStateDir }, machine)
+  const socketUnits = service.socketAddresses.flatMap((address) => getSocketUnit(address) ?? [])
+  const text = formatUnit(service, { slot, socketUnits, directives: access.directives })
+  const trialPath = join(TRIAL_UNIT_DIR, unit)
+  // A cluster node may have to wait for its peers, which serve in the meantime.
+  const trialText = installed && !service.isClusterNode ? text + TRIAL_TIMEOUT : text
+  const mayBeRunning = installed !== undefined || machine.stat(getTemplatePath(unit)) !== undefined
+  const clearSlot = commandStep('rm', '-rf', slot.programDir, slot.privateDir)
+  const commit = planCommit(service, { text, program }, machine)
+  return {
+    prepare: [
+      clearSlot,
+      ...planProgramCopy(program, slot.programDir, machine),
+      ...planUpdateFiles(slot, service.updates),
+      ...(socketUnits.length > 0 ? [fileStep(SOCKET_TEMPLATE_PATH, SOCKET_TEMPLATE)] : []),
+    ],
+    trial: [
+      // Stop the service first. A running service could swap files during the chown, and its
+      // systemd dynamic user would prevent the permanent user from being created.
+      ...(mayBeRunning && (!wasInstalledByPiko || access.changesOwners)
+        ? [commandStep('systemctl', 'stop', unit)]
+        : []),
+      commandStep('systemd-sysusers', '--inline', `u ${user} - "${names.description}"`),
+      ...planPrivateFiles(service, slot),
+      ...access.steps,
+      commandStep('mkdir', '-p', TRIAL_UNIT_DIR),
+      fileStep(trialPath, trialText),
+      ...planReload(installed?.socketUnits ?? [], socketUnits),
+    ],
+    commit: commit.steps,
+    rollback: installed && [
+      // A hand-written unit may run as another user.
+      ...(installed.isHandWritten
+        ? [commandStep('systemctl', 'stop', unit), ...access.restoreOwners]
+        : []),
+      ...planDropStaleSockets(service, installed, socketUnits),
+      commandStep('rm', '-f', trialPath),
+      ...planReload(socketUnits, installed.socketUnits),
+      clearSlot,
+    ],
+    discard:
+      installed || names.program === 'server'
+        ? undefined
+        : [...planEndTrial(unit), ...access.restoreOwners, clearSlot],
+    isConfigFileMounted: access.isConfigFileMounted,
+    notes: [...service.notes, ...access.notes, ...getSocketNotes(service), ...commit.notes],
+  }
+}
+
+function planEndTrial(unit: string): Step[] {
+  return [
+    // Unlike a name, a pattern is not an error if the trial failed before the unit was loaded.
+    commandStep('systemctl', 'stop', unit.replace('@', '[@]')),
+    commandStep('rm', '-f', join(TRIAL_UNIT_DIR, unit)),
+    commandStep('systemctl', 'daemon-reload'),
+  ]
+}
+
+interface UnitParts {
+  readonly slot: Slot
+  readonly socketUnits: readonly string[]
+  readonly directives: readonly string[]
+}
+
+function formatUnit(service: Service, { slot, socketUnits, directives }: UnitParts): string {
+  const { names, argv, variables, stateDir, gracePeriodMs } = service
+  const text = generateUnitFile({
+    ...names,
+    programDir: slot.programDir,
+    commandLine: argv.map(quoteExecArgument).join(' '),
+    socketUnits,
+    gracePeriodMs,
+    accessDirectives: [
+      ...(stateDir === defaultStateDir(names) ? [`StateDirectory=${names.stateDirName}`] : []),
+      ...(variables.size > 0 ? [`EnvironmentFile=${join(slot.privateDir, 'environment')}`] : []),
+      ...(service.updates ? [getStatusDirective(names)] : []),
+      ...directives,
+    ],
+  })
+  return `${INSTALL_MARKER}\n${text}`
+}
+
+function getSocketNotes({ socketAddresses }: Service): string[] {
+  return socketAddresses
+    .filter((address) => getSocketUnit(address) === undefined)
+    .map(
+      (address) =>
+        `${formatHostPort(address)} refuses connections during a restart, because systemd ` +
+        'can only hold a fixed port at an IP address',
+    )
+}
+
+/**
+ * Plans removing the previous unit's sockets for addresses that the configuration file no longer
+ * has. A rollback keeps the file, so they could block the ports that the node must bind. Addresses
+ * in flags are rolled back with the unit.
+ */
+function planDropStaleSockets(
+  { names, argv }: Service,
+  installed: Installation,
+  socketUnits: readonly string[],
+): Step[] {
+  const hasAddressFlags = [...argv, ...installed.command].some((word) =>
+    /--(proxy|upstream)\.(bind|redirect)-addr/.test(word),
+  )
+  const staleLines = new Set(
+    installed.socketUnits
+      .filter((socket) => !socketUnits.includes(socket))
+      .map((socket) => `Wants=${socket}`),
+  )
+  if (hasAddressFlags || staleLines.size === 0) return []
+  const lines = installed.unitText.split('\n').filter((line) => !staleLines.has(line))
+  return [fileStep(join(UNIT_DIR, names.unit), lines.join('\n'))]
+}
+
+/** Plans loading a changed unit, and releasing the sockets that it no longer uses. */
+function planReload(oldSockets: readonly string[], newSockets: readonly string[]): Step[] {
+  const unusedSockets = oldSockets.filter((socket) => !newSockets.includes(socket))
+  return [
+    commandStep('systemctl', 'daemon-reload'),
+    ...(unusedSockets.length > 0 ? [commandStep('systemctl', 'stop', ...unusedSockets)] : []),
+  ]
+}
+
+/** Plans making the unit on trial permanent, and removing the previous installation. */
+function planCommit(
+  { names, privateFiles, variables, updates }: Service,
+  { text, program }: { readonly text: string; readonly program: ProgramFiles },
+  machine: Machine,
+): { readonly steps: readonly Step[]; readonly notes: readonly string[] } {
+  const { unit, privateDir } = names
+  const { next, previous } = getSlots(names, machine)
+  const unitPath = join(UNIT_DIR, unit)
+  const backupPath = `${unitPath}.before-install`
+  const needsBackup = machine.read(unitPath)?.toString().startsWith(INSTALL_MARKER) === false
+  const shared = planSharedProgram(program, { programDir: next.programDir, unit }, machine)
+  const hasSecrets = privateFiles.size + variables.size > 0
+  return {
+    steps: [
+      ...(needsBackup
+        ? [commandStep('cp', '-a', '--remove-destination', unitPath, backupPath)]
+        : []),
+      commandStep('sync', '-f', next.programDir, UNIT_DIR),
+      fileStep(unitPath, text),
+      commandStep('rm', join(TRIAL_UNIT_DIR, unit)),
+      // This also reloads the units. `reenable` would leave the service disabled for a moment.
+      commandStep('systemctl', 'enable', '--force', unit),
+      ...planUpdateTimer(names, updates, machine),
+      commandStep('sync', '-f', UNIT_DIR),
+      ...shared.steps,
+      commandStep('rm', '-rf', previous.programDir, previous.privateDir, privateDir),
+      ...(hasSecrets ? [commandStep('ln', '-s', next.privateDir, privateDir)] : []),
+    ],
+    notes: [
+      ...shared.notes,
+      ...(needsBackup ? [`the previous unit is kept as ${backupPath}`] : []),
+    ],
+  }
+}
+
+/**
+ * Rejects a reinstall that would drop a secret file or environment variable used by the installed
+ * service.
+ */
+function checkSecretsPreserved(
+  { names, privateFiles, variables, listenerChange }: Service,
+  { privateDir }: Installation,
+  machine: Machine,
+): void {
+  if (listenerChange !== undefined) return
+  const { unit, program } = names
+  const files = machine.list(privateDir).filter((name) => name !== 'environment')
+  if (files.includes(LISTENER_CONFIG_FILE))
+    throw new UsageError(
+      `this would drop the listeners of ${unit}; run "piko uninstall agent" first`,
+    )
+  const environment = String(machine.read(join(privateDir, 'environment')) ?? '')
+  const lostSecrets = [...files, ...(environment.match(/^\w+(?==")/gm) ?? [])]
+    .filter((name) => !privateFiles.has(name) && !variables.has(name) && !/join.key/i.test(name))
+    .map((name) => (name.includes('-') ? `--${name}` : name))
+  if (lostSecrets.length === 0) return
+  throw new UsageError(
+    `${unit} was installed with ${[...new Set(lostSecrets)].join(', ')}; pass the same flags and ` +
+      `variables again (sudo -E preserves variables), or run "piko uninstall ${program}" first`,
+  )
+}
+
+interface StateOwner {
+  readonly names: ServiceNames
+  readonly cwd: string
+  readonly stateDir: string
+}
+
+/** Rejects another service's state directory, since the change of owner would lock that one out. */
+function checkStateDirUnshared({ names, cwd, stateDir }: StateOwner, machine: Machine): void {
+  if (stateDir === '') return
+  const path = machine.realPath(resolve(cwd, stateDir))
+  const owner = [SERVER_SERVICE_NAMES, ...listAgentNames(machine).map(getAgentServiceNames)]
+    .filter((other) => other.unit !== names.unit && readInstallation(other, machine) !== undefined)
+    .find(
+      (other) =>
+        machine.realPath(defaultStateDir(other)) === path ||
+        machine.stat(path)?.uid === lookUpId(other.user, '/etc/passwd', machine),
+    )
+  if (owner === undefined) return
+  const hint =
+    names.program === 'agent' && owner.program === 'agent'
+      ? 'to add a listener to that agent, use its URL and omit --name'
+      : 'use another directory'
+  throw new UsageError(
+    `state_dir ${stateDir} belongs to ${owner.unit}, and services cannot share one; ${hint}`,
+  )
+}
+
+/**
+ * Rejects an install that would abandon existing state. The units in deploy/systemd override a
+ * node's state_dir, so a node that ran under one of those units has its state outside the
+ * configured directory.
+ */
+function checkPreviousStateDir(
+  { names, stateDir }: Service,
+  previousUnit: string,
+  machine: Machine,
+): void {
+  const previousStateDir = defaultStateDir(names)
+  if (
+    !/--state-dir (\$\{STATE_DIRECTORY\}|\/var\/lib\/piko(?!\S))/.test(previousUnit) ||
+    machine.list(previousStateDir).length === 0
+  )
+    return
+  throw new UsageError(
+    `${names.unit} keeps its state in ${previousStateDir}, but state_dir is ${stateDir}; set ` +
+      `state_dir to ${previousStateDir}`,
+  )
+}
+
+function planPrivateFiles(
+  { names: { user }, privateFiles, variables }: Service,
+  { privateDir }: Slot,
+): Step[] {
+  const lines = Array.from(variables, ([name, value]) => formatVariable(name, value))
+  const files = [
+    ...privateFiles,
+    ...(lines.length > 0 ? [['environment', lines.join('')] as const] : []),
+  ]
+  if (files.length === 0) return []
+  const passwordFile = join(privateDir, 'PGPASSFILE')
+  return [
+    // With setgid, new files inherit the directory's group.
+    commandStep('install', '-d', '-m', '2750', '-g', user, privateDir),
+    ...files.map(([name, content]) => {
+      return { file: join(privateDir, name), content, mode: 0o640, isSecret: true }
+    }),
+    // Like libpq, pg ignores a password file that its group can read.
+    ...(privateFiles.has('PGPASSFILE')
+      ? [commandStep('chown', user, passwordFile), commandStep('chmod', '400', passwordFile)]
+      : []),
+  ]
+}
+
+/**
+ * Plans the removal of a service. Keeps the state directory and the user that owns it. Also keeps
+ * /usr/local/bin/piko, which other services may use.
+ */
+export function planUninstall(names: ServiceNames, machine: Machine): readonly Step[] {
+  const { unit, privateDir, program } = names
+  if (readInstallation(names, machine)?.isHandWritten !== false) {
+    throw new UsageError(`${unit} was not installed by piko install on this machine`)
+  }
+  const slots = Object.values(getSlots(names, machine))
+  const removeSockets = [
+    commandStep('systemctl', 'stop', SOCKET_TEMPLATE_NAME.replace('@', '@*')),
+    commandStep('rm', '-f', SOCKET_TEMPLATE_PATH),
+  ]
+  return [
+    ...planUpdateTimer(names, undefined, machine),
+    commandStep('systemctl', 'disable', '--now', unit),
+    ...(program === 'server' ? removeSockets : []),
+    commandStep('rm', '-rf', join(UNIT_DIR, unit), privateDir),
+    commandStep('rm', '-f', join(TRIAL_UNIT_DIR, unit)),
+    ...slots.map((slot) => commandStep('rm', '-rf', slot.programDir, slot.privateDir)),
+    commandStep('systemctl', 'daemon-reload'),
+  ]
+}

@@ -1,0 +1,241 @@
+import { rmSync } from 'node:fs'
+import type { UpdateOffer } from '#core/protocol/updates.ts'
+import { describeError } from '#std/errors.ts'
+import { escapeControls } from '#std/terminal-text.ts'
+import type { CommandContext } from '#io/command/command.ts'
+import { ExitCode } from '#io/command/exit-code.ts'
+import { readVersion } from '../install/describe-upgrade.ts'
+import { getSlots } from '../install/installation.ts'
+import { isNewerVersion } from '#io/release/is-newer-version.ts'
+import { commandStep, LOCAL_MACHINE as machine } from '../install/machine.ts'
+import { planSharedUpgrade } from '../install/program-plan.ts'
+import { JOURNAL_TAG, withJournal } from '../install/run-detached.ts'
+import { STATUS_TEXTS } from '../install/run-trial.ts'
+import type { ServiceNames } from '../install/service-names.ts'
+import { applySteps, getUnitState, waitForTunnels } from '../install/systemd.ts'
+import { recoverTrial } from '../install/trial-guard.ts'
+import { PROGRAM_PATH } from '../install/unit-file.ts'
+import { readUpdateSettings } from '../install/update-settings.ts'
+import {
+  buildUpdateStatus,
+  getUpdatePaths,
+  readUpdateState,
+  type UpdateState,
+  writeUpdateState,
+} from '../install/update-state.ts'
+import { UsageError } from '#io/command/usage.ts'
+import { checkRestart } from './check-restart.ts'
+import { activateRelease, stageRelease } from './install-release.ts'
+import { countTries, type Decision, decideUpgrade, selectRelease } from './select-release.ts'
+import {
+  classifyFailure,
+  countUsedTries,
+  describeFailure,
+  TRIES_BY_REASON,
+  TRIES_MAX,
+} from './upgrade-error.ts'
+import { planSlotCleanup } from './upgrade-plan.ts'
+import { loadUpgradeTarget, type UpgradeTarget } from './upgrade-target.ts'
+
+const DECISION_TEXTS = {
+  upgrade: 'is available',
+  current: 'is already installed',
+  older: 'is not newer, and a downgrade is refused',
+  unselected: 'is not rolled out to this device',
+  failed: 'failed here, and is skipped until "piko rollout retry" or "piko upgrade"',
+  stopped: 'is not installed while the service is stopped',
+} as const satisfies Record<Decision | 'stopped', string>
+
+/** Runs `piko upgrade`. Unless it only checks, the caller holds the installer's lock. */
+export async function runUpgrade(
+  names: ServiceNames,
+  { isCheck, isAutomatic }: Readonly<Record<'isCheck' | 'isAutomatic', boolean>>,
+  context: CommandContext,
+): Promise<number> {
+  if (!isCheck) await recoverTrial(names.unit)
+  const target = isCheck
+    ? loadUpgradeTarget(names)
+    : await recordCheck(names, () => loadUpgradeTarget(names))
+  if (isAutomatic && target.settings === undefined)
+    throw new UsageError(`${names.unit} has no automatic updates; install it with --update-key`)
+  const output = isCheck || isAutomatic ? context : withJournal(context)
+  for (const path of target.copiedPaths)
+    output.warn(`note: using a stored copy of ${path}; "piko install agent" renews it\n`)
+  const upgrade = new Upgrade(target, isAutomatic, output)
+  try {
+    return await (isCheck ? upgrade.check() : upgrade.run())
+  } catch (error) {
+    output.warn(`piko: ${escapeControls(describeError(error))}\n`)
+    return ExitCode.failure
+  }
+}
+
+/** Runs a step that precedes any offer, and notes its failure in the status file. */
+async function recordCheck<Result>(
+  names: ServiceNames,
+  step: () => Result | Promise<Result>,
+): Promise<Result> {
+  try {
+    return await step()
+  } catch (error) {
+    const state = readUpdateState(names, '0.0.0', machine)
+    saveState(names, { ...state, check_error: describeFailure(error).message })
+    throw error
+  }
+}
+
+/** Publishes the state, with the keys of the slot that is committed now. */
+function saveState(names: ServiceNames, state: UpdateState): void {
+  const settings = readUpdateSettings(getSlots(names, machine).previous, machine)
+  if (settings === undefined) return
+  writeUpdateState(names, { ...buildUpdateStatus(names, settings, machine), ...state }, machine)
+}
+
+/**
+ * One run of the updater. No downloaded code runs until its signature and hash are verified.
+ *
+ *     offer ─▶ signature ─▶ download ─▶ hash ─▶ self-check ─▶ trial ─▶ commit or rollback
+ */
+class Upgrade {
+  private readonly target: UpgradeTarget
+  private readonly isAutomatic: boolean
+  private readonly context: CommandContext
+  /** The state before this run. */
+  private readonly state: UpdateState
+  private hasRestarted = false
+
+  constructor(target: UpgradeTarget, isAutomatic: boolean, context: CommandContext) {
+    this.target = target
+    this.isAutomatic = isAutomatic
+    this.context = context
+    this.state = readUpdateState(target.names, target.version, machine)
+  }
+
+  async check(): Promise<number> {
+    const { offer, decision, summary } = await this.fetchDecision()
+    if (decision === 'upgrade') await selectRelease(offer, this.target)
+    this.context.print(summary)
+    return ExitCode.ok
+  }
+
+  async run(): Promise<number> {
+    const { names, version } = this.target
+    this.cleanUp(version)
+    applySteps([commandStep('mkdir', '-p', getUpdatePaths(names).directory)])
+    saveState(names, this.state)
+    const { offer, decision, summary } = await recordCheck(names, async () => this.fetchDecision())
+    this.context.print(summary)
+    if (decision !== 'upgrade') {
+      if (decision === 'current') this.removeDownloads()
+      if (decision === 'failed') this.reportInterruptions(offer)
+      return decision === 'older' && !this.isAutomatic ? ExitCode.failure : ExitCode.ok
+    }
+    const installedVersion = await this.install(offer).catch((error: unknown) => {
+      this.recordFailure(offer, error)
+      throw error
+    })
+    this.cleanUp(installedVersion)
+    return ExitCode.ok
+  }
+
+  private async fetchDecision() {
+    const { names, version, client, settings } = this.target
+    const offer = await client.fetchOffer(settings?.group)
+    const bucket = this.isAutomatic
+      ? settings && buildUpdateStatus(names, settings, machine).bucket
+      : undefined
+    let decision: Decision | 'stopped' = decideUpgrade(offer, {
+      version,
+      bucket,
+      state: this.state,
+    })
+    // With Restart=always, a service reaches these states only if someone stops it.
+    const isStopped = /^(dead|failed)$/.test(getUnitState(names.unit)['SubState'] ?? '')
+    if (decision === 'upgrade' && this.isAutomatic && isStopped) decision = 'stopped'
+    const verdict = DECISION_TEXTS[decision]
+    const summary = `${names.unit} has ${version}. The server's ${offer.version} ${verdict}.\n`
+    return { offer, decision, summary }
+  }
+
+  /** Returns the version that is installed afterwards. */
+  private async install(offer: UpdateOffer): Promise<string> {
+    const { target, context } = this
+    const { version, attempt } = offer
+    const release = await selectRelease(offer, target)
+    if (target.settings === undefined)
+      context.warn(`note: no key is pinned, so this upgrade trusts ${target.client.origin}\n`)
+    if (!this.isAutomatic)
+      context.print(
+        `This continues if you are disconnected. Result: journalctl -t ${JOURNAL_TAG}\n`,
+      )
+    context.print(`Downloading ${release.file.name}.\n`)
+    const plan = await stageRelease(target, release, context)
+    const { unit } = target.names
+    const invocationId = getUnitState(unit)['InvocationID']
+    const optionalEndpoints = await waitForTunnels(unit)
+    // The operator may have paused the rollout during a long download.
+    const latest = this.isAutomatic ? await this.fetchDecision() : undefined
+    if (latest && (latest.decision !== 'upgrade' || latest.offer.version !== version)) {
+      context.print(latest.summary)
+      return target.version
+    }
+    const { InvocationID, SubState } = getUnitState(unit)
+    const keepsRunning = InvocationID === invocationId && SubState === 'running'
+    const hasTunnel = optionalEndpoints !== 'all'
+    if (hasTunnel || keepsRunning) checkRestart(target)
+    if (!hasTunnel && this.isAutomatic && keepsRunning && this.state.deferred !== version) {
+      // A trial without tunnels cannot show that the new version connects.
+      saveState(target.names, { ...this.state, deferred: version })
+      context.print('The agent has no tunnel, so the update waits until the next check.\n')
+      return target.version
+    }
+    // The try is counted in advance, in case the new version takes the machine down.
+    const count = countTries(offer, this.state) + TRIES_BY_REASON.interrupted
+    saveState(target.names, { tries: { version, attempt, count } })
+    context.print(`Restarting ${target.names.unit}.\n`)
+    this.hasRestarted = true
+    const { outcome } = await activateRelease(target, { plan, optionalEndpoints }, context)
+    this.removeDownloads()
+    saveState(target.names, {})
+    context.print(`Upgraded to ${version}. The agent ${STATUS_TEXTS[outcome]}.\n`)
+    return version
+  }
+
+  private recordFailure(offer: UpdateOffer, error: unknown): void {
+    const { version, attempt } = offer
+    const reason = classifyFailure(error)
+    const count = countTries(offer, this.state) + countUsedTries(reason, this.hasRestarted)
+    if (count >= TRIES_MAX || reason === 'disk-full') this.removeDownloads()
+    applySteps(planSlotCleanup(this.target.names, machine))
+    saveState(this.target.names, {
+      failure: { version, attempt, ...describeFailure(error) },
+      tries: { version, attempt, count },
+    })
+  }
+
+  /** Explains an offer that used its last try without a result. */
+  private reportInterruptions({ version, attempt }: UpdateOffer): void {
+    const message = 'the updater or the machine stopped repeatedly while the new version was tested'
+    const { failure = { version, attempt, reason: 'interrupted', message }, tries } = this.state
+    saveState(this.target.names, { failure, tries })
+  }
+
+  private removeDownloads(): void {
+    rmSync(getUpdatePaths(this.target.names).downloads, { recursive: true, force: true })
+  }
+
+  /** Upgrades the command in PATH and removes the unused slot, if an upgrade has left one. */
+  private cleanUp(version: string): void {
+    const { names } = this.target
+    const steps = planSlotCleanup(names, machine)
+    if (steps.length === 0) return
+    const sharedVersion = readVersion({ command: [PROGRAM_PATH], unitText: '' })?.split(' ')[0]
+    try {
+      if (isNewerVersion(version, sharedVersion ?? version))
+        applySteps(planSharedUpgrade(names, machine))
+    } catch (error) {
+      this.context.warn(`note: ${PROGRAM_PATH} was not upgraded: ${describeError(error)}\n`)
+    }
+    applySteps(steps)
+  }
+}

@@ -1,0 +1,60 @@
+import { isNewerVersion } from '#io/release/is-newer-version.ts'
+import { isSelected } from '#core/protocol/updates.ts'
+import { compareNaturally } from '#std/natural-order.ts'
+import type { UpdateCohort } from '../../update-reports.ts'
+import type { Rollout } from '../update-records.ts'
+
+/** Device counts. The API's `RolloutDevices` schema describes them. */
+export type RolloutProgress = Readonly<
+  Record<'total' | 'selected' | 'updated' | 'pending' | 'failed', number>
+>
+
+/** Counts how far a rollout has come among the cohorts of its group. */
+export function countProgress(rollout: Rollout, cohorts: readonly UpdateCohort[]): RolloutProgress {
+  const progress = { total: 0, selected: 0, updated: 0, pending: 0, failed: 0 }
+  for (const cohort of cohorts) {
+    const { buckets, failed } = cohort
+    const selectedCount = buckets.filter((bucket) => isSelected(bucket, rollout.percent)).length
+    progress.total += buckets.length
+    progress.selected += selectedCount
+    if (!needsUpdate(cohort, rollout)) progress.updated += buckets.length
+    else if (isCurrentFailure(failed, rollout)) progress.failed += buckets.length
+    else progress.pending += selectedCount
+  }
+  return progress
+}
+
+/** False for a failure of another version, or one that the operator has since asked to retry. */
+export function isCurrentFailure(failure: UpdateCohort['failed'], rollout: Rollout): boolean {
+  return failure?.version === rollout.version && failure.attempt === rollout.attempt
+}
+
+export function needsUpdate({ version }: { readonly version: string }, rollout: Rollout): boolean {
+  return version !== rollout.version && !isNewerVersion(version, rollout.version)
+}
+
+export function countDevices(cohorts: readonly UpdateCohort[]): number {
+  return cohorts.reduce((sum, { buckets }) => sum + buckets.length, 0)
+}
+
+/** Counts the devices that run each version, with the highest version first. */
+export function countVersions(
+  cohorts: readonly UpdateCohort[],
+): { version: string; online: number; offline: number }[] {
+  const counts = new Map<string, { version: string; online: number; offline: number }>()
+  for (const { version, online, offline } of cohorts) {
+    const sum = counts.get(version) ?? { online: 0, offline: 0 }
+    counts.set(version, { version, online: sum.online + online, offline: sum.offline + offline })
+  }
+  return [...counts.values()].toSorted((a, b) => compareNaturally(b.version, a.version))
+}
+
+/** Counts the devices that pin each key. */
+export function countKeys(cohorts: readonly UpdateCohort[]): { key: string; devices: number }[] {
+  const counts = new Map<string, number>()
+  for (const { keys, buckets } of cohorts)
+    for (const key of new Set(keys)) counts.set(key, (counts.get(key) ?? 0) + buckets.length)
+  return Array.from(counts, ([key, devices]) => ({ key, devices })).toSorted((a, b) =>
+    compareNaturally(a.key, b.key),
+  )
+}

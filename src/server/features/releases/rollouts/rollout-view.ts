@@ -1,0 +1,132 @@
+import { assert } from '#std/assert.ts'
+import { compareNaturally } from '#std/natural-order.ts'
+import { reachableIds } from '../../../cluster/rpc/gather.ts'
+import { NodeCallError } from '../../../cluster/rpc/node-calls.ts'
+import type { NodeServices, PrimaryServices } from '../../feature.ts'
+import type { UpdateCohort, UpdateSummary } from '../../update-reports.ts'
+import {
+  countDevices,
+  countProgress,
+  needsUpdate,
+  type RolloutProgress,
+} from './rollout-progress.ts'
+import {
+  findOfferError,
+  type OfferError,
+  SERVED_BUILD_CALL,
+  type ServedBuild,
+} from '../served-build.ts'
+import { isExpired, listSignatures, ROLLOUT, type Rollout } from '../update-records.ts'
+
+export interface RolloutStatus {
+  readonly group: string
+  readonly rollout: Rollout
+  readonly state: 'active' | 'paused' | 'complete' | OfferError['state']
+  readonly cohorts: readonly UpdateCohort[]
+  readonly progress: RolloutProgress
+  /** Set if a node cannot offer the version, unless the rollout is complete. */
+  readonly error: OfferError | undefined
+  readonly warnings: readonly string[]
+}
+
+export type RolloutServices = Pick<NodeServices, 'records' | 'calls' | 'table'> & {
+  readonly primary: Pick<PrimaryServices, 'features'>
+}
+
+const NO_REPORTS: UpdateSummary = { cohorts: [], failures: [], failureCount: 0, missingNodes: [] }
+
+/** A snapshot of what the nodes serve and the devices report, against which rollouts are judged. */
+export class RolloutView {
+  readonly summary: UpdateSummary
+  /** The failed calls to nodes whose build is therefore unknown. */
+  readonly callErrors: NodeCallError[] = []
+  private readonly services: RolloutServices
+  private readonly builds: ServedBuild[] = []
+  private readonly oldNodeIds: string[] = []
+
+  private constructor(services: RolloutServices, summary: UpdateSummary) {
+    this.services = services
+    this.summary = summary
+  }
+
+  /** Queries all reachable nodes, for the devices of one group or of all. Never rejects. */
+  static async fetch(services: RolloutServices, group?: string): Promise<RolloutView> {
+    const summary = await services.primary.features.updateReports?.summarize(group)
+    const view = new RolloutView(services, summary ?? NO_REPORTS)
+    await Promise.all(reachableIds(services.table).map(async (id) => view.fetchBuild(id)))
+    return view
+  }
+
+  list(): RolloutStatus[] {
+    return this.services.records
+      .list(ROLLOUT)
+      .toSorted((a, b) => compareNaturally(a.key, b.key))
+      .map(({ key, value }) => this.describe(key, value))
+  }
+
+  describe(group: string, rollout: Rollout): RolloutStatus {
+    const cohorts = this.summary.cohorts.filter((cohort) => cohort.group === group)
+    const progress = countProgress(rollout, cohorts)
+    const isComplete = progress.total > 0 && progress.updated === progress.total
+    const error = isComplete ? undefined : this.findError(rollout.version)
+    const unpausedState = isComplete ? 'complete' : (error?.state ?? 'active')
+    const status = { group, rollout, cohorts, progress, error }
+    const warnings = [...this.getWarnings(status)]
+    return { ...status, state: rollout.paused ? 'paused' : unpausedState, warnings }
+  }
+
+  /** Returns an error if a node that responded cannot offer the version. */
+  findError(version: string): OfferError | undefined {
+    const [oldNodeId] = this.oldNodeIds
+    if (oldNodeId !== undefined) {
+      const text = `node ${oldNodeId} runs a version that does not support rollouts`
+      return { state: 'not-served', text, remedy: 'upgrade all nodes' }
+    }
+    const signatures = listSignatures(this.services.records, version)
+    return this.builds.flatMap((build) => findOfferError(build, version, signatures) ?? [])[0]
+  }
+
+  private *getWarnings(status: Omit<RolloutStatus, 'state' | 'warnings'>): Iterable<string> {
+    const { group, rollout, cohorts, progress, error } = status
+    if (error !== undefined) yield `${error.text}; ${error.remedy}`
+    if (progress.total === 0) {
+      yield (
+        `no known device is in the group "${group}"; devices join it with "piko install ` +
+          `agent --update-key <file> --update-group ${group}"`
+      )
+    } else if (rollout.percent > 0 && progress.selected === 0 && progress.updated < progress.total)
+      yield `${rollout.percent}% selects no device of the group's ${progress.total}`
+    const newer = cohorts.filter(
+      (cohort) => cohort.version !== rollout.version && !needsUpdate(cohort, rollout),
+    )
+    if (newer.length > 0) {
+      yield (
+        `${countDevices(newer)} of ${progress.total} devices run a version newer than ` +
+          `${rollout.version}; they count as updated, and will not downgrade`
+      )
+    }
+    const signers = listSignatures(this.services.records, rollout.version)
+      .filter(({ manifest }) => !isExpired(manifest))
+      .map(({ keyFingerprint }) => keyFingerprint)
+    const outdated = cohorts.filter((cohort) => needsUpdate(cohort, rollout))
+    const rejecting = outdated.filter(({ keys }) => !keys.some((key) => signers.includes(key)))
+    if (signers.length > 0 && rejecting.length > 0) {
+      yield (
+        `${countDevices(rejecting)} of ${progress.total} devices will reject ` +
+          `${rollout.version}, because they pin no key with an unexpired signature ` +
+          `(${signers.join(', ')})`
+      )
+    }
+  }
+
+  private async fetchBuild(nodeId: string): Promise<void> {
+    try {
+      this.builds.push(await this.services.calls.call(nodeId, SERVED_BUILD_CALL, null))
+    } catch (error) {
+      assert(error instanceof NodeCallError, 'a call rejects with a NodeCallError')
+      // The handler cannot fail, so a node that responds with an error does not have it.
+      if (error.code === 'failed' || error.code === 'unsupported') this.oldNodeIds.push(nodeId)
+      else this.callErrors.push(error)
+    }
+  }
+}

@@ -1,0 +1,64 @@
+import type { ReleaseManifest, ReleaseSignature } from '#io/release/release-signature.ts'
+import { defineCall, parseNoBody } from '../../cluster/rpc/call.ts'
+import { isExpired } from './update-records.ts'
+
+interface ServedFile {
+  readonly name: string
+  readonly sha256: string
+}
+
+/** What one node offers for download. It has no files if downloads are off. */
+export interface ServedBuild {
+  readonly nodeId: string
+  readonly version: string
+  readonly files: readonly ServedFile[]
+}
+
+export const SERVED_BUILD_CALL = defineCall<null, ServedBuild>({
+  name: 'downloads.build',
+  parse: parseNoBody,
+  merge: 'primary',
+})
+
+/** Why a node does not offer a version as an update. */
+export interface OfferError {
+  readonly state: 'not-served' | 'unsigned'
+  readonly text: string
+  readonly remedy: string
+}
+
+export const SIGN_REMEDY =
+  'sign the build that the nodes run with "piko release sign", then run "piko release publish"'
+
+export function coversFile({ files }: ReleaseManifest, { name, sha256 }: ServedFile): boolean {
+  return files.some((file) => file.name === name && file.sha256 === sha256)
+}
+
+export function coversBuild(manifest: ReleaseManifest, { version, files }: ServedBuild): boolean {
+  return manifest.version === version && files.some((file) => coversFile(manifest, file))
+}
+
+/** Returns an error unless the node serves `version`, under one of that version's signatures. */
+export function findOfferError(
+  build: ServedBuild,
+  version: string,
+  signatures: readonly ReleaseSignature[],
+): OfferError | undefined {
+  const node = `node ${build.nodeId}`
+  if (build.version !== version) {
+    const remedy = 'run one version on all nodes, and roll out that version'
+    return { state: 'not-served', text: `${node} serves ${build.version}, not ${version}`, remedy }
+  }
+  if (build.files.length === 0) {
+    const remedy = 'set downloads.enabled on all nodes'
+    return { state: 'not-served', text: `${node} serves no downloads`, remedy }
+  }
+  const unexpired = signatures.filter(({ manifest }) => !isExpired(manifest))
+  if (unexpired.length === 0) {
+    const reason = signatures.length === 0 ? 'no published signature' : 'only expired signatures'
+    return { state: 'unsigned', text: `${version} has ${reason}`, remedy: SIGN_REMEDY }
+  }
+  if (unexpired.some(({ manifest }) => coversBuild(manifest, build))) return undefined
+  const text = `${node} serves a build of ${version} that differs from the signed one`
+  return { state: 'not-served', text, remedy: SIGN_REMEDY }
+}

@@ -1,0 +1,59 @@
+import {
+  decodeUnverifiedSignature,
+  type ReleaseManifest,
+  type ReleaseSignature,
+} from '#io/release/release-signature.ts'
+import { shapeValidator } from '#std/shape.ts'
+import { defineRecordKind } from '../../state/records/record-kind.ts'
+import type { RecordStore } from '../../state/records/record-store.ts'
+
+/** A signed release manifest, keyed by `<version>/<key fingerprint>`. Signatures are public. */
+export const RELEASE_SIGNATURE = defineRecordKind({
+  name: 'release-signature',
+  // The audit log shows `endsAtMs` as the expiry, because the record outlives the signature.
+  parse: shapeValidator({ jws: 'text', endsAtMs: 'integer?' }),
+  budget: 256,
+})
+
+export interface Rollout {
+  /** The other fields apply to this version only. */
+  readonly version: string
+  readonly percent: number
+  readonly paused: boolean
+  /** How many times the operator has asked the devices to retry this version. */
+  readonly attempt: number
+}
+
+/** The rollout of an update group, keyed by the group's name. */
+export const ROLLOUT = defineRecordKind<Rollout>({
+  name: 'rollout',
+  auditedFields: ['version', 'percent', 'paused', 'attempt'],
+  parse: shapeValidator({
+    version: 'text',
+    percent: 'integer',
+    paused: 'boolean',
+    attempt: 'integer',
+  }),
+  budget: 1_000,
+})
+
+export interface PublishedSignature extends ReleaseSignature {
+  readonly recordKey: string
+  readonly jws: string
+}
+
+/** Lists the signatures of one version or of all, with the latest expiry first. */
+export function listSignatures(records: RecordStore, version?: string): PublishedSignature[] {
+  return records
+    .list(RELEASE_SIGNATURE)
+    .filter(({ key }) => version === undefined || key.startsWith(`${version}/`))
+    .flatMap(({ key, value: { jws } }) => {
+      const signature = decodeUnverifiedSignature(jws)
+      return signature === undefined ? [] : [{ ...signature, recordKey: key, jws }]
+    })
+    .toSorted((a, b) => b.manifest.exp - a.manifest.exp)
+}
+
+export function isExpired({ exp }: ReleaseManifest): boolean {
+  return exp * 1_000 <= Date.now()
+}
