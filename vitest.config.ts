@@ -1,7 +1,7 @@
 import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
 import type { TestProjectInlineConfiguration } from 'vitest/config'
-import { QUICK_SYSTEM_TESTS } from './test/quick-system-tests.ts'
+import { QUICK_SYSTEM_TESTS } from './test/repository/quick-system-tests.ts'
 import { LongFilesFirst } from './test/support/runner/long-files-first.ts'
 import { ReplayHint } from './test/support/runner/replay-hint.ts'
 import { SEED } from './test/support/runner/seed.ts'
@@ -72,7 +72,11 @@ export default defineConfig({
     maxWorkers: 2 * availableParallelism() + 1,
     projects: [
       // Run by `make test`.
-      project('unit', ['{dashboard,src}/**/*.test.ts', 'test/*.test.ts'], QUICK),
+      project(
+        'unit',
+        ['{dashboard,src}/**/*.test.ts', 'test/{contracts,repository}/*.test.ts'],
+        QUICK,
+      ),
       project('system-quick', QUICK_SYSTEM_TESTS, QUICK),
       // Run by `make test-system`.
       project('system', ['test/{conformance,system}/**/*.test.ts'], {

@@ -8,7 +8,7 @@ export const EMPTY_MUTANTS: readonly Mutant[] = [
     search: 'flags.filter(({ text }) => EMPTY_LIST_PATTERN.test(text))',
     replace: "flags.filter(({ text }) => text === '')",
     why: 'A rule with --networks , admits every address.',
-    tests: ['test/empty-values.test.ts'],
+    tests: ['test/contracts/empty-values.test.ts'],
   },
   {
     name: 'any-rule-counts-as-printed',
@@ -24,7 +24,7 @@ export const EMPTY_MUTANTS: readonly Mutant[] = [
     search: " || rest.includes('*')",
     replace: '',
     why: 'A mapping with an unset variable before * permits all endpoints.',
-    tests: ['test/empty-values.test.ts'],
+    tests: ['test/contracts/empty-values.test.ts'],
   },
   {
     name: 'api-takes-blank-restriction',
@@ -32,7 +32,7 @@ export const EMPTY_MUTANTS: readonly Mutant[] = [
     search: "value.trim() === ''",
     replace: 'false',
     why: 'A revocation with an empty tenant hits all tenants.',
-    tests: ['test/empty-values.test.ts'],
+    tests: ['test/contracts/empty-values.test.ts'],
   },
   {
     name: 'invalid-rule-closes-nothing',

@@ -1,6 +1,6 @@
 import type { Mutant } from './mutant.ts'
 
-const NEIGHBOURS = ['test/session-isolation.test.ts']
+const NEIGHBOURS = ['test/contracts/session-isolation.test.ts']
 
 /** Mutants by which one client or service hurts others. */
 export const NEIGHBOUR_MUTANTS: readonly Mutant[] = [

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { isStable } from '../benchmarks/warm-up.ts'
+import { isStable } from '../../benchmarks/warm-up.ts'
 
 test.each([
   ['a flat cost', true, [900, 300, 290, 295, 300, 292], 2_000],

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { CoreChain, FRAMINGS, HELD_BYTES_MAX } from './support/fakes/core-chain.ts'
-import { repetitions } from './support/runner/repetitions.ts'
+import { CoreChain, FRAMINGS, HELD_BYTES_MAX } from '../support/fakes/core-chain.ts'
+import { repetitions } from '../support/runner/repetitions.ts'
 
 // Whatever clients and services do within the protocols, they hurt nobody else.
 

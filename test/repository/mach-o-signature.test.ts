@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { removeSignature } from '../scripts/release/mach-o-signature.ts'
+import { removeSignature } from '../../scripts/release/mach-o-signature.ts'
 
 const words = (...values: number[]) => Buffer.from(Uint32Array.from(values).buffer)
 

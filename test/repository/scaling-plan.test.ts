@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { buildPlans } from '../benchmarks/scaling-plan.ts'
+import { buildPlans } from '../../benchmarks/scaling-plan.ts'
 
 /** The cores of `npm run bench:scaling`, on machines that are larger than those of tests. */
 

@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs'
 import type { VariableModel } from '@grafana/grafana-foundation-sdk/dashboard'
 import { expect, test } from 'vitest'
-import { DASHBOARDS, generateMonitoringFiles } from '../scripts/docs/monitoring-files.ts'
-import { unknownMetrics } from './support/monitoring/documented-metrics.ts'
-import { panelsOf, queriesOf } from './support/monitoring/dashboard-panels.ts'
-import { selectorsOf } from './support/monitoring/promql.ts'
+import { DASHBOARDS, generateMonitoringFiles } from '../../scripts/docs/monitoring-files.ts'
+import { unknownMetrics } from '../support/monitoring/documented-metrics.ts'
+import { panelsOf, queriesOf } from '../support/monitoring/dashboard-panels.ts'
+import { selectorsOf } from '../support/monitoring/promql.ts'
 
 /** The dashboards, held against the rules of Grafana's dashboard linter and against the metrics. */
 

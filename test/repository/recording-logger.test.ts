@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { RecordingLogger } from './support/piko/recording-logger.ts'
+import { RecordingLogger } from '../support/piko/recording-logger.ts'
 
 test("child loggers record into the parent's entries, with their subsystem and fields", () => {
   const logger = new RecordingLogger()

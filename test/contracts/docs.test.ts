@@ -4,8 +4,8 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { generateReferenceFiles } from '../scripts/docs/reference-files.ts'
-import { generateSdkTypes } from '../scripts/docs/sdk-documents.ts'
+import { generateReferenceFiles } from '../../scripts/docs/reference-files.ts'
+import { generateSdkTypes } from '../../scripts/docs/sdk-documents.ts'
 import {
   agentConfig,
   agentHttpConfig,
@@ -25,8 +25,8 @@ import type { Section } from '#io/config/schema/section.ts'
 import { loadAllCommands } from '#cli/commands.ts'
 import { findCommand } from '#cli/find-command.ts'
 import { serverConfig } from '#server/settings.ts'
-import { ADDED_SETTINGS, pagesUnder } from './guides/page-steps.ts'
-import { releases } from './releases/releases.ts'
+import { ADDED_SETTINGS, pagesUnder } from '../guides/page-steps.ts'
+import { releases } from '../releases/releases.ts'
 
 /** What the documents promise, held against the program. */
 

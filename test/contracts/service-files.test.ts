@@ -47,6 +47,6 @@ test.each([
   '$file matches the unit that piko install generates (regenerate with vitest --update)',
   async (unit) => {
     const text = generateUnitFile({ ...unit, gracePeriodMs: 60_000 })
-    await expect(text).toMatchFileSnapshot(`../deploy/systemd/${unit.file}`)
+    await expect(text).toMatchFileSnapshot(`../../deploy/systemd/${unit.file}`)
   },
 )

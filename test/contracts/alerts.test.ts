@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { alertRules } from './support/monitoring/alert-rules.ts'
-import { unknownMetrics } from './support/monitoring/documented-metrics.ts'
+import { alertRules } from '../support/monitoring/alert-rules.ts'
+import { unknownMetrics } from '../support/monitoring/documented-metrics.ts'
 
 /** The texts of the alerts; test/infrastructure/alert-rules.test.ts evaluates them. */
 

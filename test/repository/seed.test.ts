@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { readSeed } from './support/runner/seed.ts'
+import { readSeed } from '../support/runner/seed.ts'
 
 const atImport = Math.random()
 
@@ -14,12 +14,17 @@ test.each(['first', 'second'])('seed: the %s test gets its own random number seq
 })
 
 async function failedRun(pattern: string, seed: string | undefined) {
-  const args = ['node_modules/vitest/vitest.mjs', 'run', '--project=unit', 'test/seed.test.ts']
+  const args = [
+    'node_modules/vitest/vitest.mjs',
+    'run',
+    '--project=unit',
+    'test/repository/seed.test.ts',
+  ]
   const env = { ...process.env, NO_COLOR: '1', PIKO_SHOW_DRAWN: '1', PIKO_SEED: seed }
   const run = promisify(execFile)(process.execPath, [...args, '-t', pattern], { env })
   const { stdout, stderr } = await run.catch((error) => error)
   return {
-    seed: /PIKO_SEED=(\d+) npx vitest run test\/seed\.test\.ts/.exec(stdout)?.[1],
+    seed: /PIKO_SEED=(\d+) npx vitest run test\/repository\/seed\.test\.ts/.exec(stdout)?.[1],
     drawn: /Error: second: (.+)/.exec(stderr)?.[1],
   }
 }

@@ -10,7 +10,7 @@ import { ApiError } from '#server/admin/api/api-error.ts'
 import { validateValue } from '#server/admin/api/validate-value.ts'
 import { OPERATIONS } from '#server/node/features.ts'
 import { serverConfig } from '#server/settings.ts'
-import { runPiko } from './support/piko/run-piko.ts'
+import { runPiko } from '../support/piko/run-piko.ts'
 
 /** Every setting and flag of every command, once, under its first name. */
 const SETTINGS = new Map()

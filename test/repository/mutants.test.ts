@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { mutate } from './mutants/mutant.ts'
-import { MUTANTS } from './mutants/mutants.ts'
+import { mutate } from '../mutants/mutant.ts'
+import { MUTANTS } from '../mutants/mutants.ts'
 
 /** `npm run mutants` runs the mutants. This test only checks that each can still be applied. */
 test.each(MUTANTS)('mutants: $name can be applied to $file', (mutant) => {

@@ -22,7 +22,7 @@ const isTest = (path: string) => path.startsWith('test/') || path.endsWith('.tes
 /** Every line of every TypeScript file but this one, as `path:line text`. */
 function* lines(): Generator<{ path: string; place: string; text: string }> {
   for (const [path, source] of sources) {
-    if (path === 'test/tidy.test.ts') continue
+    if (path === 'test/repository/tidy.test.ts') continue
     const rows = source.split('\n')
     for (const [index, text] of rows.entries()) yield { path, place: `${path}:${index + 1}`, text }
   }
@@ -64,7 +64,7 @@ test('every source file is an entry point or is imported by another file', () =>
 })
 
 test('every path pattern in the dependency-cruiser rules matches an existing file', async () => {
-  const { default: rules } = await import('../.dependency-cruiser.cjs')
+  const { default: rules } = await import('../../.dependency-cruiser.cjs')
   const missing = rules.forbidden.flatMap(({ name, from, to }) =>
     [from.path, to.path]
       .flat()

@@ -7,8 +7,8 @@ import { toResolvedYaml } from '#io/config/describe/resolved-yaml.ts'
 import { loadConfig } from '#io/config/read/load-config.ts'
 import { getChildren, type Section } from '#io/config/schema/section.ts'
 import { serverConfig } from '#server/settings.ts'
-import { runPiko } from './support/piko/run-piko.ts'
-import { makeStateDir } from './support/piko/state-directory.ts'
+import { runPiko } from '../support/piko/run-piko.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /** Every secret can be kept in a file, and no printed command destroys a file of `piko init`. */
 
