@@ -28,12 +28,6 @@ function codeSpans(text: string): string[] {
   return Array.from(text.matchAll(/`([^`\n]+)`/g), ([, code = '']) => code)
 }
 
-/** The part of a page below a heading, up to the next heading of the same level. */
-function part(page: string, heading: string): string {
-  const [, text = ''] = page.split(`\n## ${heading}\n`)
-  return text.split('\n## ')[0] as string
-}
-
 /** Where a path may start: at the root, in src, or, in a README of src, in its folder. */
 function exists(path: string, page: string): boolean {
   const places = [path, join('src', path), join(dirname(page), path)]
@@ -70,17 +64,17 @@ test('identifiers mentioned in ARCHITECTURE, CONTRIBUTING and the src READMEs ex
   expect(unknown).toEqual([])
 })
 
-/** The folders that have a row in the tables of a text, and those that the files are in. */
-function rowsAndFolders(text: string, folder: RegExp): [string[], string[]] {
-  const rows = Array.from(text.matchAll(/^\| `([\w./-]+)` \| \S/gm), ([, name = '']) => name)
-  const folders = new Set(tracked.flatMap((path) => folder.exec(path)?.[0] ?? []))
-  return [rows.toSorted(), [...folders].toSorted()]
+function listDirectories(parent: string): string[] {
+  const pattern = new RegExp(`(?<=^${parent}/)[\\w-]+(?=/)`)
+  return [...new Set(tracked.flatMap((path) => pattern.exec(path)?.[0] ?? []))].toSorted()
 }
 
-test.each([
-  ['ARCHITECTURE', part(architecture, 'Map'), /^(src\/((net|server)\/)?|(?!src\/))\w[\w-]*(?=\/)/],
-  ['the tests', pages.get('test/README.md')?.split('\n## ')[0] ?? '', /^test\/[\w-]+(?=\/)/],
-])('the directory table for %s has exactly one row per directory', (_, text, folder) => {
-  const [rows, folders] = rowsAndFolders(text, folder)
-  expect(rows).toEqual(folders)
+test.each(['src', 'src/server'])('ARCHITECTURE.md shows every directory of %s', (parent) => {
+  const picture = architecture.split(`\n${parent}/\n`)[1].split('```')[0]
+  expect(picture.match(/[\w-]+(?=\/ )/g).toSorted()).toEqual(listDirectories(parent))
+})
+
+test('test/README.md has one row for every directory of tests', () => {
+  const table = pages.get('test/README.md').split('\n## ')[0]
+  expect(table.match(/(?<=^\| `test\/)[\w-]+/gm).toSorted()).toEqual(listDirectories('test'))
 })

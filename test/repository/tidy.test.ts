@@ -63,6 +63,10 @@ test('every source file is an entry point or is imported by another file', () =>
   expect(dead.filter((path) => !reached.has(path))).toEqual([])
 })
 
+test('no import climbs more than three directories', () => {
+  expect(placesOf(/(from|import) ?\(?'(\.\.\/){4}/)).toEqual([])
+})
+
 test('every path pattern in the dependency-cruiser rules matches an existing file', async () => {
   const { default: rules } = await import('../../.dependency-cruiser.cjs')
   const missing = rules.forbidden.flatMap(({ name, from, to }) =>
