@@ -1,7 +1,6 @@
 import { basename } from 'node:path'
 import type { Metafile, OutputFile } from 'esbuild'
 import { assert } from '#std/assert.ts'
-import { keepClosuresYoung } from './young-closures.ts'
 
 const SHEBANG = '#!/usr/bin/env node'
 
@@ -46,7 +45,7 @@ export function joinChunks(files: readonly OutputFile[], { outputs }: Metafile):
   for (const [path, output] of Object.entries(outputs)) {
     const name = basename(path)
     const file = files.find((item) => basename(item.path) === name) as OutputFile
-    const code = escapeNonAscii(toFunctionBody(keepClosuresYoung(file.text), output))
+    const code = escapeNonAscii(toFunctionBody(file.text, output))
     lines.push(`["./${name}",[${lines.length + 1},`)
     lines.push(...`()=>{//${code.replaceAll('\n', '\n//')}`.split('\n'), '}]],')
   }

@@ -39,7 +39,7 @@ export class AgentWorker {
   /** Resolves when the agent has shut down. */
   readonly ended: Promise<void>
   private resolveEnded: () => void = () => {}
-  private runningWorker: { readonly agent: Agent; readonly log: ProcessLog } | undefined = undefined
+  private runningWorker: { readonly agent: Agent; readonly log: ProcessLog } | undefined
 
   constructor(port: ChannelPort) {
     this.ended = new Promise((resolve) => {

@@ -127,9 +127,9 @@ export class Agent implements Reloadable<AgentConfig> {
   private readonly listeners: ListenerSet
   private readonly tunnelMetrics: AgentMetrics
   /** The URL of the status page, once it is being served. */
-  inspectorUrl: string | undefined = undefined
+  inspectorUrl: string | undefined
   isShuttingDown = false
-  private listenerShutdown: ListenerShutdown | undefined = undefined
+  private listenerShutdown: ListenerShutdown | undefined
   private resolveFailed: (error: AgentRefusedError) => void = () => {}
   /** Resolves when the server has rejected every listener. */
   readonly failed = new Promise<AgentRefusedError>((resolve) => {

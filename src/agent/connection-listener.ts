@@ -41,7 +41,7 @@ export abstract class ConnectionListener implements TunnelGroupHandler {
   protected readonly options: ConnectionListenerOptions
   readonly tunnels: AgentTunnels
   private readonly connections = new AbandonedConnectionReaper<TcpConnection>()
-  private onIdle: (() => void) | undefined = undefined
+  private onIdle: (() => void) | undefined
 
   constructor(options: ConnectionListenerOptions) {
     this.options = options

@@ -103,7 +103,7 @@ export class HttpListener implements TunnelGroupHandler {
   private readonly exchanges = new InFlightSet<ServiceExchange>()
   private readonly upgradedConnections = new AbandonedConnectionReaper<TrackedConnection>()
   isHostRejected = false
-  private onIdle: (() => void) | undefined = undefined
+  private onIdle: (() => void) | undefined
   private readonly loggedFailures = new RepeatFilter(FAILURE_LOG_INTERVAL_MS)
 
   constructor(options: HttpListenerOptions) {

@@ -117,7 +117,7 @@ export class ListenerSet {
   /** Removed listeners that are in a handover or draining, mapped to their endpoint IDs. */
   private readonly drainingListeners = new Map<AgentListener, string>()
   private readonly retryBackoff = new Backoff(REFUSED_AGENT_BACKOFF, Math.random)
-  private retryTimer: NodeJS.Timeout | undefined = undefined
+  private retryTimer: NodeJS.Timeout | undefined
   private hasConnected = false
   private hasReloadedWhileWorking = false
   private isStopping = false

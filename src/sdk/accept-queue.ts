@@ -24,7 +24,7 @@ export class AcceptQueue<T extends Destroyable> {
   private readonly backlog: T[] = []
   private readonly pendingReads: PendingRead<T>[] = []
   private iteratorCount = 0
-  private closeState: { readonly reason: PikoError | undefined } | undefined = undefined
+  private closeState: { readonly reason: PikoError | undefined } | undefined
 
   /** Number of queued items. */
   get size(): number {

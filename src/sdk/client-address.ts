@@ -10,7 +10,7 @@ export class ClientAddressReader {
   private head = ''
   /** True once the whole request head has been read. Later bytes are ignored. */
   isDone = false
-  address: string | undefined = undefined
+  address: string | undefined
 
   push(bytes: Uint8Array): void {
     if (this.isDone) return

@@ -30,7 +30,7 @@ export class Connection extends StreamDuplex {
    * connection it is the node's address, because the tunnel does not carry the client's.
    */
   remoteAddress: string | undefined
-  private addressReader: ClientAddressReader | undefined = undefined
+  private addressReader: ClientAddressReader | undefined
 
   /** @internal */
   constructor(stream: Stream, options: ConnectionOptions) {

@@ -93,12 +93,12 @@ export class Listener
   readonly closed: Promise<void>
   private readonly options: ListenerOptions
   private readonly tunnel: TunnelGroup
-  private serviceForwarder: ServiceForwarder | undefined = undefined
+  private serviceForwarder: ServiceForwarder | undefined
   private readonly connections = new Set<Connection>()
   private readonly queue = new AcceptQueue<Connection>()
-  private unhandledTimer: NodeJS.Timeout | undefined = undefined
+  private unhandledTimer: NodeJS.Timeout | undefined
   private acceptedCount = 0
-  private closePromise: Promise<void> | undefined = undefined
+  private closePromise: Promise<void> | undefined
   private hasOpenedStream = false
   private isClosed = false
   private resolveClosed = (): void => {}

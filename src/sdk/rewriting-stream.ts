@@ -17,7 +17,7 @@ export class RewritingStream implements SplicedStream {
   private readonly stream: Stream
   private readonly request: RequestRewriter
   private readonly response: ResponseRewriter
-  private handler: StreamHandler | undefined = undefined
+  private handler: StreamHandler | undefined
   /**
    * Number of bytes that the rewrite generated. The peer did not send them, so no flow-control
    * credit is returned for them.

@@ -30,11 +30,11 @@ export class StreamDuplex extends Duplex {
   protected readonly stream: Stream
   /** Bytes received for which no flow-control credit has been returned yet. */
   private uncreditedBytes = 0
-  private pendingWrite: WriteCallback | undefined = undefined
+  private pendingWrite: WriteCallback | undefined
   /** The error that later writes fail with. Set once the peer has closed both directions. */
-  private writeError: PikoError | undefined = undefined
+  private writeError: PikoError | undefined
   private idleTimeoutMs = 0
-  private idleTimer: NodeJS.Timeout | undefined = undefined
+  private idleTimer: NodeJS.Timeout | undefined
 
   /** @internal */
   constructor(stream: Stream, { allowHalfOpen = false }: StreamDuplexOptions = {}) {

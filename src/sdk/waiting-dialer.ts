@@ -19,7 +19,7 @@ export class WaitingDialer {
   private readonly onWaiting: (error: unknown) => void
   private readonly backoff = new GroupBackoff()
   /** The latest error, while the node is down. New dials then wait for their turn too. */
-  private outageError: unknown = undefined
+  private outageError: unknown
   private lastOutageAtMs = Number.NEGATIVE_INFINITY
 
   /** `onWaiting` is called once for each outage. */

@@ -8,7 +8,7 @@ export class BoundedMap<Key, Value> extends Map<Key, Value> {
    * An iterator positioned at the oldest key. It is reused because V8 leaves a hole for each
    * deleted entry, and a new iterator would have to skip all holes on every eviction.
    */
-  private evictionIterator: Iterator<Key> | undefined = undefined
+  private evictionIterator: Iterator<Key> | undefined
   private deletedCount = 0
 
   constructor(sizeMax: number) {

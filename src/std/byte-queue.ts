@@ -12,7 +12,7 @@ const SMALL_CHUNK_BYTES = 256
  */
 export class ByteQueue {
   /** The oldest chunk. A queue that holds one chunk at a time never touches `chunks`. */
-  private head: Uint8Array | undefined = undefined
+  private head: Uint8Array | undefined
   private chunks: Uint8Array[] = []
   /** The index of the chunk after `head`. The slots before it are compacted periodically. */
   private nextIndex = 0

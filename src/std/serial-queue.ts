@@ -24,7 +24,7 @@ export class SerialQueue {
  */
 export class CoalescedWrites<Result = void> {
   private readonly queue = new SerialQueue()
-  private pendingWrite: Promise<Result> | undefined = undefined
+  private pendingWrite: Promise<Result> | undefined
 
   /**
    * Requests a write, and settles with the result of a write that starts after this call. If a

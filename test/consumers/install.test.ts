@@ -29,8 +29,6 @@ const INSTALL = { timeout: 600_000 }
 /** What the build needs beside the packages that it bundles. */
 const BUILD_TOOLS = new Set([
   '@types/node',
-  'acorn',
-  'acorn-walk',
   'esbuild',
   'rollup',
   'rollup-plugin-dts',

@@ -12,7 +12,7 @@ export class BodyCopy {
   /** The size of the body so far, including bytes that were not kept. */
   byteCount = 0
   /** Set once the body has ended. */
-  trailers: RawHeaders | undefined = undefined
+  trailers: RawHeaders | undefined
 
   get bytes(): Buffer {
     return this.buffer.subarray(0, this.byteCount)

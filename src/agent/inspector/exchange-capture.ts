@@ -34,15 +34,15 @@ export class ExchangeCapture implements ResponseOutput {
   private readonly stream: Stream
   private readonly options: ExchangeCaptureOptions
   /** Separate from the exchange's decoder, which runs only while the service is connected. */
-  private decoder: BodyDecoder | undefined = undefined
+  private decoder: BodyDecoder | undefined
   /** Set while the rest of the request body is worth waiting for. */
-  private response: ResponseProgress | undefined = undefined
+  private response: ResponseProgress | undefined
   private expectsContinue = false
   private isChunked = false
   private readonly heldOperations: (() => void)[] = []
   /** A response larger than BODY_BYTES_MAX is not held, so that backpressure applies. */
   private writtenBytes = 0
-  private timer: NodeJS.Timeout | undefined = undefined
+  private timer: NodeJS.Timeout | undefined
 
   constructor(stream: Stream, options: ExchangeCaptureOptions) {
     this.stream = stream

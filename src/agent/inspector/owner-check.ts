@@ -27,7 +27,7 @@ export class OwnerCheck {
   private readonly system: OwnerCheckSystem
   private readonly identities = new WeakMap<Connection, PeerIdentity>()
   private lastRead: Promise<unknown> = Promise.resolve()
-  private nextRead: Promise<string[]> | undefined = undefined
+  private nextRead: Promise<string[]> | undefined
 
   constructor(system = describeSystem()) {
     this.system = system

@@ -19,7 +19,7 @@ export class RequestRecording {
   private readonly options: RecordingOptions
   private readonly timeMs = Date.now()
   private readonly startedMs = performance.now()
-  private id: number | undefined = undefined
+  private id: number | undefined
 
   constructor(stream: Stream, options: RecordingOptions) {
     this.options = options

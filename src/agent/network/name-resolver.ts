@@ -36,7 +36,7 @@ export class NameResolver {
   private readonly runningLookups = new Map<string, Set<NameQuery>>()
   /** Thread usage per caller, in round-robin order. */
   private readonly usageByCaller = new Map<string, CallerUsage>()
-  private sweepTimer: NodeJS.Timeout | undefined = undefined
+  private sweepTimer: NodeJS.Timeout | undefined
 
   constructor(process: NameResolver['process']) {
     this.process = process

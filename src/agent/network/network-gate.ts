@@ -39,7 +39,7 @@ const EXPIRY_CHECK_INTERVAL_MS = 1_000
 export class NetworkGate {
   private readonly connections = new Map<Socket, AdmittedConnection>()
   private readonly handler: NetworkGateHandler
-  private expiryTimer: NodeJS.Timeout | undefined = undefined
+  private expiryTimer: NodeJS.Timeout | undefined
   settings: AllowlistSettings
   allowlist = new LimitedAllowlist([])
 

@@ -60,13 +60,13 @@ export class NetworkService {
   lastUsedMs = performance.now()
   private readonly options: NetworkServiceOptions
   private readonly tlsOptions: ClientTlsOptions | undefined
-  private tls: ClientTls | undefined = undefined
+  private tls: ClientTls | undefined
   private readonly healthStateTtlMs: number
-  private socketPool: SocketPool | undefined = undefined
+  private socketPool: SocketPool | undefined
   /** Why the target is unreachable. Empty if it is reachable, undefined if unknown. */
-  private cause: string | undefined = undefined
+  private cause: string | undefined
   private checkedAtMs = 0
-  private pendingCheck: { readonly done: Promise<void>; cancel(): void } | undefined = undefined
+  private pendingCheck: { readonly done: Promise<void>; cancel(): void } | undefined
 
   constructor(definition: ServiceDefinition, options: NetworkServiceOptions) {
     const { protocol, host: hostHeader, serverName, rootCas, insecureSkipVerify } = definition

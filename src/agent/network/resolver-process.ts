@@ -60,7 +60,7 @@ export class ResolverProcess {
   private readonly execPath: string
   /** Callbacks of the pending lookups, by name. */
   private readonly pendingCallbacks = new Map<string, LookupCallback>()
-  private child: ChildProcess | undefined = undefined
+  private child: ChildProcess | undefined
   private nextStartMs = 0
 
   constructor(logger: Pick<Logger, 'warn'>, execPath = process.execPath) {

@@ -28,7 +28,7 @@ export class AgentTunnels extends TunnelGroup {
   private readonly table: ResumeTable
   private readonly timer: CoarseTimer
   private readonly migratingPaths = new WeakSet<Stream>()
-  private stopTicking: (() => void) | undefined = undefined
+  private stopTicking: (() => void) | undefined
 
   constructor(options: AgentTunnelsOptions, handler: TunnelGroupHandler) {
     const table = createTable(options)

@@ -55,8 +55,8 @@ export async function fetchProxyUrl(target: QueryTarget): Promise<string | undef
 class ListenerPoller {
   private readonly active: ActiveListener
   private readonly target: QueryTarget
-  private status: EndpointStatus | undefined = undefined
-  private proxyUrl: string | undefined = undefined
+  private status: EndpointStatus | undefined
+  private proxyUrl: string | undefined
   private hasQueried = false
   private isQuerying = false
   private nextQueryMs = 0

@@ -30,7 +30,7 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
   private socket: PooledSocket
   private reader: ResponseReader
   /** The terminating chunk of a chunked body, saved for a retry once it has been written. */
-  private lastChunk: Uint8Array | undefined = undefined
+  private lastChunk: Uint8Array | undefined
   private isDone = false
 
   constructor(

@@ -50,11 +50,10 @@ export class Http2Carrier implements ServiceCarrier {
   /** Whether the connection is shared with other clients' requests. */
   private readonly isShared: boolean
   private readonly stream: Stream
-  private bufferedByte: { readonly byte: Uint8Array; readonly timer: NodeJS.Timeout } | undefined =
-    undefined
+  private bufferedByte: { readonly byte: Uint8Array; readonly timer: NodeJS.Timeout } | undefined
   /** Request bytes that the service may discard unread, counted up to the initial window size. */
   private unreadBytes = 0
-  private smallChunkCounter: WindowCounter | undefined = undefined
+  private smallChunkCounter: WindowCounter | undefined
   /** True until the request body has ended. */
   private isSendingBody: boolean
   private informationalCount = 0
@@ -69,7 +68,7 @@ export class Http2Carrier implements ServiceCarrier {
    * The response trailers, set once the whole response has been received. They are sent when
    * `uncreditedBytes` reaches 0.
    */
-  private trailers: RawHeaders | undefined = undefined
+  private trailers: RawHeaders | undefined
   private isDone = false
   readonly isEstablished = true
 

@@ -64,7 +64,7 @@ export class PasswordGuard {
   private readonly sessions = new PasswordSessions()
   /** Keyed by a hash of the client's address, whose length the client may control. */
   private readonly clients = new BoundedMap<string, ClientState>(CLIENTS_MAX)
-  private fullAtMs: number | undefined = undefined
+  private fullAtMs: number | undefined
 
   constructor(password: string) {
     this.passwordHash = sha256(password.normalize())

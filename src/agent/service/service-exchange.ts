@@ -134,11 +134,11 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   private readonly stream: Stream
   private readonly options: ServiceExchangeOptions
   private state: State
-  private head: RequestHead | undefined = undefined
+  private head: RequestHead | undefined
   /** Bytes received from the stream for which no flow-control credit has been returned yet. */
   private uncreditedBytes = 0
   /** The failure reason, if the agent sent an error response instead of the service's response. */
-  reason: string | undefined = undefined
+  reason: string | undefined
   /** True if the stream carried a "client connection closed" notification instead of a request. */
   isCloseNotification = false
   /** True if the agent rejected the request as invalid or unauthenticated. */

@@ -29,10 +29,10 @@ export class ServiceHealth {
   private readonly options: ServiceHealthOptions
   private readonly dialer = new SocketDialer()
   private state: 'unknown' | 'up' | 'down' = 'unknown'
-  private timer: NodeJS.Timeout | undefined = undefined
+  private timer: NodeJS.Timeout | undefined
   private isChecking = false
   /** Why the last check failed. Undefined while the service is up. */
-  checkError: Error | undefined = undefined
+  checkError: Error | undefined
   private cancelCheck = (): void => {}
 
   constructor(options: ServiceHealthOptions) {

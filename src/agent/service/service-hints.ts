@@ -35,7 +35,7 @@ export class ServiceHints {
   /** False once a probe has started, or the service has proved that it speaks plain HTTP. */
   private mayProbe = true
   /** Failures since the last plain HTTP response. Undefined until there has been one. */
-  private failureStreak: number | undefined = undefined
+  private failureStreak: number | undefined
 
   constructor(service: ServiceAddress, { hostHeader, requestHeaders }: HeadRewriteSettings) {
     const { set, setFromFile, remove } = requestHeaders

@@ -49,16 +49,16 @@ export class ServiceResponse implements ResponseHandler {
   /** Whether the stream accepted the last write without queueing it. */
   writable = true
   /** The request's trace, or undefined if the request is not sampled. */
-  trace: ServiceTrace | undefined = undefined
+  trace: ServiceTrace | undefined
   /** Set if the listener requires a password. */
-  admission: PasswordAdmission | undefined = undefined
+  admission: PasswordAdmission | undefined
   /** Rewrites the headers sent to the client. `headers` keeps the service's originals. */
-  rewrite: ((headers: RawHeaders) => RawHeaders) | undefined = undefined
+  rewrite: ((headers: RawHeaders) => RawHeaders) | undefined
   /** Set if the paths in a WebDAV listing must be rewritten. */
-  listingMapper: PathMapper | undefined = undefined
+  listingMapper: PathMapper | undefined
   /** Receives the body as the service sent it. */
-  bodyCopy: BodyHandler | undefined = undefined
-  private listing: MultiStatusRewriter | undefined = undefined
+  bodyCopy: BodyHandler | undefined
+  private listing: MultiStatusRewriter | undefined
 
   constructor(stream: Stream, onComplete: () => void, output: ResponseOutput = stream) {
     this.output = output

@@ -23,7 +23,7 @@ export class ReplacementGuard {
   private readonly claim: NameClaim
   private readonly tunnels: Tunnels
   /** The listener to ask about. Set from the loss of a tunnel until a node has answered. */
-  private pendingListenerId: string | undefined = undefined
+  private pendingListenerId: string | undefined
   private nextRetryMs = 0
   /** Polling continues after an outage, because the other run may reconnect after this one. */
   private pollUntilMs = 0

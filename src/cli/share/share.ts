@@ -76,8 +76,8 @@ export class Share {
   /** Prints the traffic that arrived before the URL was printed. Undefined afterwards. */
   private earlyLines: (() => void)[] | undefined = []
   /** The node's time when the name was last seen to be free. */
-  private claimedAtMs: number | undefined = undefined
-  private replacementGuard: ReplacementGuard | undefined = undefined
+  private claimedAtMs: number | undefined
+  private replacementGuard: ReplacementGuard | undefined
 
   constructor(options: ShareOptions, { login, terminal, logger }: ShareEnvironment) {
     const { config } = options

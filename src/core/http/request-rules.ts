@@ -12,7 +12,7 @@ export const TOO_MANY_HEADERS: RequestViolation = { status: 431, error: 'too man
 /** Collects and validates the headers that determine a request's framing and host. */
 export class FramingAndHostHeaders {
   host = ''
-  contentLength: string | undefined = undefined
+  contentLength: string | undefined
   private hostCount = 0
   private transferEncodingCount = 0
   private transferEncoding = ''

@@ -39,15 +39,15 @@ export class RequestReader {
   private readonly options: RequestReaderOptions
   private readonly headReader: HeadReader
   private state: 'head' | 'body' | 'done' | 'stopped' = 'head'
-  private body: BodyDecoder | undefined = undefined
+  private body: BodyDecoder | undefined
   /** True while a head has been partially received. */
   hasPartialHead = false
   /** The head of the request that is being read or was rejected. */
-  lastHead: RequestHead | undefined = undefined
+  lastHead: RequestHead | undefined
   /**
    * The protocol violation that stopped the reader. Undefined if it was stopped by calling `stop`.
    */
-  violation: HttpViolation | undefined = undefined
+  violation: HttpViolation | undefined
   /** During `push`, the number of bytes in the chunk after the head (body or pipelined data). */
   unreadBytes = 0
 

@@ -61,10 +61,10 @@ export class ResponseReader {
   private readonly handler: ResponseHandler
   private readonly headReader: HeadReader
   private informationalCount = 0
-  private body: BodyDecoder | undefined = undefined
+  private body: BodyDecoder | undefined
   private isUpgraded = false
   private hasAmbiguousFraming = false
-  private headViolation: HttpViolation | undefined = undefined
+  private headViolation: HttpViolation | undefined
 
   constructor(handler: ResponseHandler, options: ResponseReaderOptions) {
     this.handler = handler

@@ -91,15 +91,15 @@ export abstract class Connection<Host extends ConnectionOwner> {
   /** The highest peer-initiated stream ID that was accepted, which is reported in GOAWAY. */
   protected lastAcceptedStreamId = 0
   /** The error code of the peer's most recent GOAWAY. */
-  protected peerGoAwayCode: number | undefined = undefined
+  protected peerGoAwayCode: number | undefined
   /** Whether the connection closes once its last stream ends. */
   protected isDraining = false
   private readonly reader: FrameReader
   private readonly decoder = new HeaderDecoder(HPACK_TABLE_BYTES)
-  private pendingBlock: FieldBlock | undefined = undefined
+  private pendingBlock: FieldBlock | undefined
   private hasPeerSettings = false
   /** When our SETTINGS were sent. Undefined once they are acknowledged. */
-  private settingsSentMs: number | undefined = undefined
+  private settingsSentMs: number | undefined
   private pendingCreditBytes = 0
   private queuedReplyCount = 0
   /** The writer's `controlBytes` at the time the transport became congested. */

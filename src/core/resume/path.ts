@@ -42,9 +42,9 @@ export class Path implements StreamHandler {
   private readonly decoder: FrameDecoder
   private handler: PathHandler | undefined
   private ping = 0
-  private pingSentAtMs: number | undefined = undefined
+  private pingSentAtMs: number | undefined
   private readsSinceStatus = 0
-  private ackDueAtMs: number | undefined = undefined
+  private ackDueAtMs: number | undefined
 
   constructor(stream: Stream, handler: PathHandler, isFirst: boolean) {
     this.stream = stream

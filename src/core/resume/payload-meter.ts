@@ -7,7 +7,7 @@ export class PayloadMeter implements FrameHandler {
   bytes = 0
   replayedBytes = 0
   /** The body of the ticket frame, once it has passed. */
-  ticket: readonly number[] | undefined = undefined
+  ticket: readonly number[] | undefined
   private readonly decoder = new FrameDecoder(this)
   private readonly replayedBytesMax: number
   private isValid = true

@@ -20,7 +20,7 @@ export class ReplayBuffer {
   private retained: Uint8Array[] = []
   private replayIndex = 0
   /** The first `tailLength` bytes follow `retained`, and were sent on the current path. */
-  private tail: Uint8Array | undefined = undefined
+  private tail: Uint8Array | undefined
   private tailLength = 0
 
   get unsentBytes(): number {

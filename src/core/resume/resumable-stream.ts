@@ -83,23 +83,23 @@ export class ResumableStream implements Stream, BufferHolder, PathHandler, Recei
   timeoutMs = 0
   events: ResumeEvents = {}
   /** Like `events.onClosed`, for the consumer. */
-  onClosed: ((error: Error | undefined) => void) | undefined = undefined
+  onClosed: ((error: Error | undefined) => void) | undefined
   /** True once both directions are acknowledged, or after a reset. */
   isComplete = false
   peerEnded = false
-  protected handler: StreamHandler | undefined = undefined
+  protected handler: StreamHandler | undefined
   private readonly role: 'client' | 'agent'
   private readonly owner: ResumableOwner
   private readonly outgoing = new ReplayBuffer()
   private readonly incoming: ReceiveBuffer = new ReceiveBuffer(this)
-  private path: Path | undefined = undefined
+  private path: Path | undefined
   private pathCount = 0
   private peerLimit = INITIAL_WINDOW_BYTES
   private hasPeerStatus = false
   private sendState: 'open' | 'ended' | 'acknowledged' = 'open'
   private isFinishing = false
   private wantsDrain = false
-  private interruption: { sinceMs: number; cause: Error } | undefined = undefined
+  private interruption: { sinceMs: number; cause: Error } | undefined
   private lastProgress = 0
   /** When either end last had a paused reader. The half-close timeout does not run until then. */
   private pausedAtMs = 0

@@ -106,7 +106,7 @@ export class ClusterTable {
   /** Case-insensitive index of the endpoints that are connected or were recently disconnected. */
   private readonly endpointNames = new EndpointNames()
   private readonly watchers: Partial<ClusterTableWatcher>[] = []
-  private routeFilter: RouteFilter | undefined = undefined
+  private routeFilter: RouteFilter | undefined
   private readonly hostClaims = new HostClaims()
   /** Endpoints that use TLS passthrough. */
   readonly tlsEndpoints = new FlaggedEndpoints()

@@ -35,7 +35,7 @@ export class FrameDecoder {
   private chunk: Uint8Array = EMPTY
   private offset = 0
   /** Buffers a header that is split across chunks. Allocated on first use. */
-  private partialHeader: Uint8Array | undefined = undefined
+  private partialHeader: Uint8Array | undefined
   private partialLength = 0
 
   /** Supplies the next bytes. Call it only after `next` has returned `starved`. */

@@ -70,7 +70,7 @@ export class ReceiveWindow {
   private creditedBytes = 0
   /** Bytes consumed since the window update at `sampleStartMs`. */
   private sampleBytes = 0
-  private sampleStartMs: number | undefined = undefined
+  private sampleStartMs: number | undefined
 
   constructor(host: WindowOwner) {
     this.host = host

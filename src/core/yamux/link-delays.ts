@@ -90,7 +90,7 @@ export interface MarkerDeparture {
  */
 export class LinkDelays {
   /** The most recently acknowledged marker ping. */
-  latestArrival: MarkerArrival | undefined = undefined
+  latestArrival: MarkerArrival | undefined
   /** The RTT excluding both peers' own queues, but including queues caused by cross traffic. */
   pathDelayMs = 0
   /** The queueing delay of the last ping: its one-way delay minus the base delay. */

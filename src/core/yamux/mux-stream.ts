@@ -71,17 +71,17 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
   isOpenEnded = false
   isResumePath = false
   hasCallerHeader = false
-  verifiedCaller: string | undefined = undefined
+  verifiedCaller: string | undefined
   lastProgressAtMs = 0
   private readonly host: StreamOwner
   private readonly sender: StreamSender
   private readonly receiveWindow: ReceiveWindow
-  private handler: StreamHandler | undefined = undefined
+  private handler: StreamHandler | undefined
   private state: StreamState
   private receivedByteCount = 0
   private sentByteCount = 0
   /** Coalesces tiny frames. Created when the consumer falls behind. */
-  private coalescer: ChunkCoalescer | undefined = undefined
+  private coalescer: ChunkCoalescer | undefined
   private hasSlot = false
   private hasConfirmed = false
   /** Set by `finish`: FIN follows the written bytes, and received bytes are dropped. */

@@ -28,9 +28,9 @@ export interface RoundTrip<Note> {
 /** Sends and answers a session's pings, and tracks the RTT. */
 export class PingTracker<Note> {
   /** The most recent RTT, or undefined before the first pong. */
-  rttMs: number | undefined = undefined
+  rttMs: number | undefined
   /** The exponentially weighted moving average of the RTT (RFC 6298 §2). */
-  smoothedRttMs: number | undefined = undefined
+  smoothedRttMs: number | undefined
   /** The minimum RTT since the link was last idle. */
   minRttMs = Infinity
   /**

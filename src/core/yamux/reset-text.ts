@@ -13,7 +13,7 @@ export function encodeReset(reason: number, text: string): Uint8Array {
 export class ResetTextReader<Target> {
   /** The stream to reset once the payload is complete. */
   readonly target: Target
-  reason: number | undefined = undefined
+  reason: number | undefined
   text = ''
 
   constructor(target: Target) {

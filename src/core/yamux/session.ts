@@ -90,10 +90,9 @@ export class Session {
   private readonly floodGuard = new FloodGuard()
   private readonly acceptsStreams: boolean
   /** The stream that receives the current payload, or undefined if the payload is dropped. */
-  private receivingStream: MuxStream | undefined = undefined
+  private receivingStream: MuxStream | undefined
   /** An RST whose reason string is still arriving. The stream is reset once it is complete. */
-  private pendingReset: ResetTextReader<{ stream: MuxStream; hasAck: boolean }> | undefined =
-    undefined
+  private pendingReset: ResetTextReader<{ stream: MuxStream; hasAck: boolean }> | undefined
   private isReceiving = false
   private hasClosed = false
   private isPeerGoingAway = false
@@ -102,7 +101,7 @@ export class Session {
   private hasReceivedData = false
   private outageTimeoutMs: number
   /** When the peer became unresponsive. Undefined while it is responsive. */
-  private unresponsiveSinceMs: number | undefined = undefined
+  private unresponsiveSinceMs: number | undefined
   private resumedAtMs = Number.NEGATIVE_INFINITY
   private readonly rttIntervalMs: number
   /** Total bytes sent as of the last tick. */

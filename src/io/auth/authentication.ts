@@ -61,7 +61,7 @@ export class Authentication {
   /** Called when the operator has removed a key that open connections may use. */
   onKeysWithdrawn: () => void = () => {}
   /** Lists the IDs of the keys with which nodes sign the tokens of enrolled agents. */
-  listEnrollmentKeyIds: (() => readonly string[]) | undefined = undefined
+  listEnrollmentKeyIds: (() => readonly string[]) | undefined
   private readonly options: AuthenticationOptions
   private readonly keySources: KeySources
   private readonly verifiedTokens: Family<Counter>
@@ -74,7 +74,7 @@ export class Authentication {
    * Detects admin keys that other ports or tenants also use. Undefined until all keys are loaded,
    * or if the admin port requires no token.
    */
-  private keySharing: KeySharing | undefined = undefined
+  private keySharing: KeySharing | undefined
 
   constructor(options: AuthenticationOptions) {
     this.options = options

@@ -28,7 +28,7 @@ export class FdWriter {
   /** The total number of dropped lines. */
   lostLines = 0
   /** Called with the number of newly dropped lines once a write succeeds again. */
-  onLinesLost: ((lines: number) => void) | undefined = undefined
+  onLinesLost: ((lines: number) => void) | undefined
   private reportedLostLines = 0
   private readonly fd: number
   /** Buffered chunks, oldest first. Only the last one is appended to. */
@@ -37,13 +37,13 @@ export class FdWriter {
    * A written chunk kept for reuse. Allocating a new one each time would trigger full garbage
    * collections.
    */
-  private spareChunk: Chunk | undefined = undefined
+  private spareChunk: Chunk | undefined
   private bufferedBytes = 0
   private isWriteInFlight = false
-  private flushTimer: NodeJS.Timeout | undefined = undefined
+  private flushTimer: NodeJS.Timeout | undefined
   /** The stall timeout while `close` is waiting. Every successful write restarts the timer. */
-  private stallTimer: NodeJS.Timeout | undefined = undefined
-  private onIdle: (() => void) | undefined = undefined
+  private stallTimer: NodeJS.Timeout | undefined
+  private onIdle: (() => void) | undefined
 
   constructor(fd: number) {
     this.fd = fd

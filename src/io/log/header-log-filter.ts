@@ -73,7 +73,7 @@ export class HeaderLogFilter {
    */
   private readonly decisions: HeaderDecision[] = []
   /** Scratch buffer for `read`. */
-  private json: JsonByteWriter | undefined = undefined
+  private json: JsonByteWriter | undefined
 
   /** Whether any header can be logged. */
   readonly isEnabled: boolean

@@ -152,7 +152,7 @@ class ProcessLogger implements Logger {
   private readonly fields: LogFields
   /** The part of this logger's JSON lines between the timestamp and the message. */
   private readonly prefixText: string
-  private prefix: JsonFragment | undefined = undefined
+  private prefix: JsonFragment | undefined
   /** The logger's subsystem and fields, preformatted for text lines. */
   private readonly textPrefixes: { readonly subsystem: string; readonly fields: string }
   private threshold = 0

@@ -47,7 +47,7 @@ export type GaugeReading = number | readonly Sample[]
 export class Metrics {
   private readonly registry = new Registry()
   private hasExemplars = false
-  private mergedMetrics: MergedMetrics | undefined = undefined
+  private mergedMetrics: MergedMetrics | undefined
 
   /** Adds process metrics: build info, memory, CPU, event loop and garbage collection. */
   withProcessMetrics(): this {

@@ -39,7 +39,7 @@ const BATCH_BYTES_MAX = 256 * 1024
 export class FrameBatch {
   private readonly transport: Transport
   private readonly slabs: SlabPool
-  private slab: Buffer | undefined = undefined
+  private slab: Buffer | undefined
   /**
    * Start and end offsets of the slab segment that is being written. Earlier segments are in
    * `buffers`.
@@ -51,7 +51,7 @@ export class FrameBatch {
   /** Slabs that this batch has already filled. */
   private fullSlabs: Buffer[] = []
   /** The last slab that the transport still owned after `send`. */
-  private pendingSlab: Buffer | undefined = undefined
+  private pendingSlab: Buffer | undefined
   private buffers: Uint8Array[] = []
   /** Number of bytes not yet flushed. */
   byteLength = 0

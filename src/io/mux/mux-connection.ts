@@ -97,7 +97,7 @@ export class MuxConnection implements SessionOwner, TransportHandler, Tickable {
   private readonly controlFrames: number[] = []
   private controlFramesEnd = 0
   private isFlushDelayed = false
-  private onIdle: (() => void) | undefined = undefined
+  private onIdle: (() => void) | undefined
   private isFlushScheduled = false
   private isCongested = false
   /** Number of unsent bytes at the last tick during congestion, used to detect progress. */

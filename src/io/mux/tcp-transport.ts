@@ -14,12 +14,12 @@ const LINGER_MS = 2_000
  */
 export class TcpTransport implements Transport {
   readonly mutatesBuffers = false
-  private socket: Socket | undefined = undefined
+  private socket: Socket | undefined
   private queue: Uint8Array[] = []
   private queuedBytes = 0
-  private cancelDial: (() => void) | undefined = undefined
-  private handler: TransportHandler | undefined = undefined
-  private failure: Error | undefined = undefined
+  private cancelDial: (() => void) | undefined
+  private handler: TransportHandler | undefined
+  private failure: Error | undefined
   private isClosed = false
 
   /**

@@ -50,7 +50,7 @@ export class OtlpExporter {
   /** In-flight batches. Their number is bounded by the span queue limit. */
   private readonly inFlightBatches = new Set<Promise<void>>()
   private spanCount = 0
-  private flushTimer: NodeJS.Timeout | undefined = undefined
+  private flushTimer: NodeJS.Timeout | undefined
 
   constructor(options: OtlpExporterOptions) {
     const { resource, agentResource, version } = options

@@ -28,7 +28,7 @@ export class RequestAttributes {
   private readonly knownMethods = resolveKnownMethods()
   private readonly cache = new BoundedMap<string, CacheEntry>(CACHE_SIZE_MAX)
   /** The most recent entry, since several spans of one request look up the same attributes. */
-  private lastEntry: CacheEntry | undefined = undefined
+  private lastEntry: CacheEntry | undefined
 
   constructor(baseAttributes: SpanAttributes = {}) {
     this.baseAttributes = baseAttributes

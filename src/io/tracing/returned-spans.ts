@@ -100,7 +100,7 @@ export function formatServiceCall(serviceCall: ServiceCall): Uint8Array {
  * Incrementally parses the line sent by an agent. The input is untrusted and may arrive in chunks.
  */
 export class ServiceCallParser {
-  private partialLine: Uint8Array | undefined = undefined
+  private partialLine: Uint8Array | undefined
 
   /** Returns the parsed call, `more` if the line is incomplete, or undefined if it is malformed. */
   push(bytes: Uint8Array): ServiceCall | 'more' | undefined {

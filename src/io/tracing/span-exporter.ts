@@ -40,7 +40,7 @@ export class SpanExporter {
   private readonly limits = resolveQueueLimits()
   private readonly exportedCounter: Counter
   private readonly droppedCounters: Family<Counter>
-  private otlpExporter: OtlpExporter | undefined = undefined
+  private otlpExporter: OtlpExporter | undefined
   /** Number of spans that are queued or in flight. */
   private pendingCount = 0
   private readonly warningFilter = new RepeatFilter(WARNING_INTERVAL_MS)

@@ -48,15 +48,15 @@ export class WebSocketStream implements Stream, TransportHandler {
   client = ''
   isResumePath = false
   /** Reusable buffers for the copies that a client masks. */
-  slabs: SlabPool | undefined = undefined
+  slabs: SlabPool | undefined
   /**
    * Called when the WebSocket closes. If `cause` is undefined, the peer has read everything sent.
    */
-  onClosed: ((cause: Error | undefined) => void) | undefined = undefined
+  onClosed: ((cause: Error | undefined) => void) | undefined
   protected readonly transport: MessageTransport
   private readonly supportsHalfClose: boolean
   private readonly onFloodDetected: (() => void) | undefined
-  protected handler: StreamHandler | undefined = undefined
+  protected handler: StreamHandler | undefined
   private receivedByteCount = 0
   private bufferedBytes = 0
   protected isPaused = false

@@ -63,20 +63,20 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   private readonly quota: LoopQuota | undefined
   private readonly maskKeys: MaskKeys | undefined
   /** The transport's event handler. Cleared once it has been notified of the close. */
-  private handler: TransportHandler | undefined = undefined
+  private handler: TransportHandler | undefined
   private state: 'open' | 'closing' | 'ending' = 'open'
-  private failure: Error | undefined = undefined
+  private failure: Error | undefined
   /** Whether the socket has data that the kernel did not accept immediately. */
   private hasWriteBacklog = false
   private readonly pendingPongs: Uint8Array[] = []
   /** Created lazily, because most connections never receive an empty or control frame. */
-  private frameLimiter: FrameRateLimiter | undefined = undefined
+  private frameLimiter: FrameRateLimiter | undefined
   /**
    * Sends keep-alive pings. Only used for a TCP connection, because a tunnel session sends its own
    * pings.
    */
-  private idlePinger: IdlePinger | undefined = undefined
-  private lingerTimer: NodeJS.Timeout | undefined = undefined
+  private idlePinger: IdlePinger | undefined
+  private lingerTimer: NodeJS.Timeout | undefined
   private lingeringBytes = 0
   /** Set by `closeAfterDelivery`: the peer gets DELIVERY_TIMEOUT_MS to read the remaining data. */
   private isAwaitingDelivery = false

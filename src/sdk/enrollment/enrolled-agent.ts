@@ -73,13 +73,12 @@ export class EnrolledAgent {
   private name: string
   private readonly key: KeyObject
   private readonly machineId: string
-  private cachedToken: CachedToken | undefined = undefined
-  private pendingFetch: Promise<string> | undefined = undefined
+  private cachedToken: CachedToken | undefined
+  private pendingFetch: Promise<string> | undefined
   private readonly refusalBackoff = new Backoff(REFUSED_AGENT_BACKOFF, Math.random)
-  private failure: { readonly error: unknown; readonly joinKey: string | undefined } | undefined =
-    undefined
+  private failure: { readonly error: unknown; readonly joinKey: string | undefined } | undefined
   private retryAtMs = 0
-  private lastWarning: string | undefined = undefined
+  private lastWarning: string | undefined
 
   /** Loads or generates the key pair. Throws a PikoError. */
   constructor(options: EnrolledAgentOptions) {

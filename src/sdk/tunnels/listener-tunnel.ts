@@ -101,15 +101,15 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   /** Not shared, because a node that redirects this tunnel may suit another listener. */
   private readonly dialer = createBalancingDialer()
   private readonly lostSessions = new LostSessions()
-  private lossProbe: AbortController | undefined = undefined
+  private lossProbe: AbortController | undefined
   private readonly upstreamCountQuery = new UpstreamCountQuery()
   private state: TunnelState = { kind: 'closed' }
-  private rotation: TunnelRotation | undefined = undefined
+  private rotation: TunnelRotation | undefined
   private hasConnected = false
   private clusterNodeCount = 1
   private readonly handshakeHeaders: HandshakeHeaders
   private readonly disconnectLog: DisconnectLog
-  private limitLogFilter: RepeatFilter | undefined = undefined
+  private limitLogFilter: RepeatFilter | undefined
   private keepsProcessAlive = true
 
   /** Throws a PikoError if the URL is invalid. */

@@ -12,8 +12,8 @@ const WARN_AFTER_MS = 10_000
 export class NodeSpreadMonitor {
   private readonly logger: ClientLogger | undefined
   private readonly logFields: Readonly<Record<string, string>>
-  private sinceMs: number | undefined = undefined
-  private timer: NodeJS.Timeout | undefined = undefined
+  private sinceMs: number | undefined
+  private timer: NodeJS.Timeout | undefined
   private isAlreadyReported = false
 
   constructor(logger: ClientLogger | undefined, logFields: Readonly<Record<string, string>>) {

@@ -59,7 +59,7 @@ export class RedialBackoff {
   private readonly maxMs: number
   private readonly random: Random
   private readonly refusalDelayMaxMs: number
-  private refusedSinceMs: number | undefined = undefined
+  private refusedSinceMs: number | undefined
   private searchDialCount = 0
   private pollCount = 0
   private nodeRestart = { expiresAtMs: 0, delayMaxMs: 0 }

@@ -20,7 +20,7 @@ export class RetiredSessions {
    * node. They have not been sent a GoAway, so they still serve requests.
    */
   private readonly duplicates = new Set<MuxConnection>()
-  private onEmpty: (() => void) | undefined = undefined
+  private onEmpty: (() => void) | undefined
   private readonly duplicateHolders: Set<object>
 
   /** `duplicateHolders` is shared by all tunnels in the process. */

@@ -12,8 +12,8 @@ export interface TokenFallbackOptions {
  */
 export class TokenFallback {
   private readonly options: TokenFallbackOptions
-  private acceptedToken: string | undefined = undefined
-  private rejectedToken: string | undefined = undefined
+  private acceptedToken: string | undefined
+  private rejectedToken: string | undefined
 
   constructor(options: TokenFallbackOptions) {
     this.options = options

@@ -43,14 +43,14 @@ export type TokenRenewalOptions = Pick<
  */
 export class TokenRenewal {
   /** Why the token could not be renewed, or undefined if renewal is working. */
-  lastError: string | undefined = undefined
+  lastError: string | undefined
   private readonly conn: MuxConnection
   private readonly options: TokenRenewalOptions
   private readonly nodeIssuesTokens: boolean
   private readonly stopController = new AbortController()
-  private timer: NodeJS.Timeout | undefined = undefined
+  private timer: NodeJS.Timeout | undefined
   /** When the token function started failing, as a `performance.now()` timestamp. */
-  private failingSinceMs: number | undefined = undefined
+  private failingSinceMs: number | undefined
   /** True from the start of a renewal until the next one is scheduled, and after a refusal. */
   private isBusy = false
   /** True if the node has asked for a renewal that has not started yet. */

@@ -70,9 +70,9 @@ export class TunnelGroup {
   private readonly spreadMonitor: NodeSpreadMonitor
   private readonly loggedNotices = new Set<string>()
   /** The URL that clients use to reach the endpoint, or undefined if no node has reported it. */
-  publicUrl: string | undefined = undefined
+  publicUrl: string | undefined
   /** Why a tunnel was last lost or failed to open. */
-  lastError: PikoError | undefined = undefined
+  lastError: PikoError | undefined
   /**
    * True once a node has reported that other machines also serve the endpoint. Used to log this
    * only once.

@@ -65,8 +65,8 @@ export class TunnelRotation implements QueuedDial {
   readonly startsAtMs: number
   private readonly options: TunnelRotationOptions
   private readonly backoff = new RedialBackoff()
-  private abortController: AbortController | undefined = undefined
-  private timer: NodeJS.Timeout | undefined = undefined
+  private abortController: AbortController | undefined
+  private timer: NodeJS.Timeout | undefined
 
   constructor(options: TunnelRotationOptions) {
     this.options = options

@@ -69,7 +69,7 @@ export class TcpPorts {
   private readonly listeners = new Map<string, PortListener>()
   private readonly sockets = new Set<Socket>()
   /** The reconciliation timer. Defined only while listening. */
-  private timer: NodeJS.Timeout | undefined = undefined
+  private timer: NodeJS.Timeout | undefined
   private readonly scheduleReconcile = oncePerMicrotask(() => this.reconcile())
 
   constructor(settings: TcpPortsSettings, options: TcpPortsOptions) {

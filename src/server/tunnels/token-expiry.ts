@@ -56,7 +56,7 @@ export function getRenewalDelayMs({ renewAtMs }: TokenSchedule): number {
 /** Runs the expiry timers for one token. */
 export class TokenExpiry {
   readonly schedule: TokenSchedule
-  private timer: NodeJS.Timeout | undefined = undefined
+  private timer: NodeJS.Timeout | undefined
 
   constructor(schedule: TokenSchedule, handler: TokenExpiryHandler) {
     this.schedule = schedule

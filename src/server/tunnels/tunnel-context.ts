@@ -119,8 +119,8 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler, UpdateStatu
   private release: Release
   private isDraining = false
   private unregister = (): void => {}
-  private releasePresence: (() => void) | undefined = undefined
-  private reportClose: ((closeInfo: TunnelCloseInfo) => void) | undefined = undefined
+  private releasePresence: (() => void) | undefined
+  private reportClose: ((closeInfo: TunnelCloseInfo) => void) | undefined
   private isRenewing = false
   private hasExpired = false
 

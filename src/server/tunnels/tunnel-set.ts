@@ -129,7 +129,7 @@ export class TunnelSet {
   /** Listeners that this node's other workers have asked to reconnect. */
   readonly expectedListeners = new ExpectedListeners()
   private readonly rebalancedCounter: Counter
-  private onEmpty: (() => void) | undefined = undefined
+  private onEmpty: (() => void) | undefined
   private readonly drainCancellers: (() => void)[] = []
   private stopRedials = (): void => {}
   private stopNodeAnnouncement = (): void => {}

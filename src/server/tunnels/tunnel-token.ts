@@ -57,7 +57,7 @@ export class TunnelToken {
   /** True if the token is about to expire and the listener has not yet been asked to reconnect. */
   private isExpiryNoticeDue = false
   private lastResponseAtMs = Number.NEGATIVE_INFINITY
-  private receiveTimer: NodeJS.Timeout | undefined = undefined
+  private receiveTimer: NodeJS.Timeout | undefined
 
   constructor(schedule: TokenSchedule, isRenewable: boolean, handler: TunnelTokenHandler) {
     this.handler = handler

@@ -178,13 +178,13 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
    * True once the tunnel has been removed from routing and is only finishing in-flight requests.
    */
   isDeregistered = false
-  private cancelTimers: (() => void) | undefined = undefined
+  private cancelTimers: (() => void) | undefined
   private readonly closeWatchers = new Set<() => void>()
   private requestCount = 0
   private declinedCount = 0
-  private lastDeclinedMs: number | undefined = undefined
+  private lastDeclinedMs: number | undefined
   /** When the last request was sent, as a `performance.now()` timestamp. */
-  private lastRequestMs: number | undefined = undefined
+  private lastRequestMs: number | undefined
 
   constructor(transport: Transport, handler: TunnelHandler, options: TunnelOptions) {
     const { runtime, routeKey, remoteAddress, requests, isMakeBeforeBreak, config } = options

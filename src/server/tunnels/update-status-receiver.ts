@@ -26,7 +26,7 @@ export interface UpdateStatusHandler {
 export class UpdateStatusReceiver {
   /** Undefined if the agent has no status, or sent a malformed one. */
   status: UpdateStatus | undefined
-  onChange: (() => void) | undefined = undefined
+  onChange: (() => void) | undefined
   private readonly handler: UpdateStatusHandler
   private isIgnored = false
   private openStreamCount = 0

@@ -181,9 +181,9 @@ const HANDSHAKE_BATCH: BatchLimits = { size: 16, gatherMsMax: 20 }
 export class UpstreamPort {
   readonly tunnels: TunnelSet
   readonly tunnelKeys: TunnelKeys
-  enrollment: EnrollmentRoute | undefined = undefined
-  downloads: DownloadRoute | undefined = undefined
-  queries: QueryRoutes | undefined = undefined
+  enrollment: EnrollmentRoute | undefined
+  downloads: DownloadRoute | undefined
+  queries: QueryRoutes | undefined
   /** The program downloads in progress. */
   readonly activeDownloads = new Set<InFlightWork>()
   readonly proxies: TrustedProxies

@@ -60,14 +60,14 @@ export class BodyDecoder {
   /** Whether trailers follow a Content-Length body. */
   private readonly hasTrailers: boolean
   /** Reads chunk size and trailer lines. Created on first use. */
-  private lineReader: LineReader | undefined = undefined
+  private lineReader: LineReader | undefined
   private state: State
   /** Bytes of the body, or of the current chunk, that have not arrived yet. */
   private remainingBytes: number
   /** The number of chunks decoded so far in the current `push`. */
   private chunkCount = 0
   private trailerText = ''
-  private bodyViolation: HttpViolation | undefined = undefined
+  private bodyViolation: HttpViolation | undefined
 
   constructor(framing: BodyFraming, sink: BodyHandler, options: BodyDecoderOptions) {
     this.sink = sink

@@ -51,7 +51,7 @@ export class FrameReader {
   private readonly header = new Uint8Array(HEADER_BYTES)
   private headerOffset = 0
   /** The buffer for a payload that spans several pushes, and how much of it has been filled. */
-  private partialPayload: Uint8Array | undefined = undefined
+  private partialPayload: Uint8Array | undefined
   private partialLength = 0
 
   constructor(expectsPreface: boolean) {

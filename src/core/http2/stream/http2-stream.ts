@@ -63,7 +63,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   readonly id: number
   readonly sender: StreamSender
   state: StreamState = 'open'
-  cause: CloseCause | undefined = undefined
+  cause: CloseCause | undefined
   /** Whether the peer's head has arrived. A 1xx response does not count. */
   hasHead: boolean
   client = ''
@@ -74,7 +74,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   private readonly method: string
   private readonly window: ReceiveWindow
   private readonly coalescer = new ChunkCoalescer(SMALL_CHUNK_BYTES, SMALL_CHUNKS_MAX)
-  private handler: StreamHandler | undefined = undefined
+  private handler: StreamHandler | undefined
   private hasSentHead: boolean
   /** Whether the server has sent any head, which means that it started processing the request. */
   private hasResponseStarted = false

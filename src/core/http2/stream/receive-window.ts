@@ -30,7 +30,7 @@ export class ReceiveWindow {
   private pendingCreditBytes = 0
   /** Bytes consumed in the current throughput sample, which started at `sampleStartMs`. */
   private sampleBytes = 0
-  private sampleStartMs: number | undefined = undefined
+  private sampleStartMs: number | undefined
 
   constructor(host: WindowOwner) {
     this.host = host

@@ -40,7 +40,7 @@ export class StreamSender implements Sender {
    */
   private windowBytes: number
   /** The trailers to send, which may be empty. Undefined until `end` is called. */
-  private trailers: RawHeaders | undefined = undefined
+  private trailers: RawHeaders | undefined
   private needsDrain = false
   /** When data was first queued or last sent. */
   private lastProgressAtMs = 0

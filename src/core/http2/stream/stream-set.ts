@@ -34,7 +34,7 @@ export class StreamSet implements StreamOwner, BufferHolderSet {
   readonly writer: FrameWriter
   readonly floodGuard: FloodGuard
   readonly scheduler = new SendScheduler()
-  deferredResets: DeferredResets | undefined = undefined
+  deferredResets: DeferredResets | undefined
   peerSettings = DEFAULT_SETTINGS
   nowMs = 0
   rttMs = 0

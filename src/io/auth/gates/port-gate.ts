@@ -68,7 +68,7 @@ const LOGGED_VALUE_LENGTH_MAX = 200
  */
 export class PortGate {
   /** Verifies tokens that nodes issue to enrolled agents. Returns undefined for any other token. */
-  verifyEnrolledAgentToken: ((token: string) => Verdict | undefined) | undefined = undefined
+  verifyEnrolledAgentToken: ((token: string) => Verdict | undefined) | undefined
   private readonly options: PortGateOptions
   private readonly loggedClaims = new RepeatFilter(CLAIM_LOG_INTERVAL_MS)
 

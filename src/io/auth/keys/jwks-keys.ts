@@ -59,14 +59,14 @@ export class JwksKeys implements KeySource {
   private readonly options: JwksOptions
   private readonly backoff = new Backoff(RETRY_BACKOFF, Math.random)
   keys: readonly VerificationKey[] = []
-  metadata: IssuerMetadata | undefined = undefined
-  private text: string | undefined = undefined
-  private pendingLoad: Promise<boolean> | undefined = undefined
+  metadata: IssuerMetadata | undefined
+  private text: string | undefined
+  private pendingLoad: Promise<boolean> | undefined
   private lastLoadSucceeded = false
   private lastRefreshMs = Number.NEGATIVE_INFINITY
   /** Maps each rate-limited client IP to the time when it last triggered a refresh. */
   private readonly refreshTimesByClient = new Map<string, number>()
-  private timer: NodeJS.Timeout | undefined = undefined
+  private timer: NodeJS.Timeout | undefined
   private isClosed = false
   version = 0
 

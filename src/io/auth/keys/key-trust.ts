@@ -37,7 +37,7 @@ export class KeyTrust {
   private readonly onWithdrawn: () => void
   private readonly leases = new BoundedMap<string, Lease>(LEASES_MAX)
   private current: TrustedKeys
-  private settleTimer: NodeJS.Timeout | undefined = undefined
+  private settleTimer: NodeJS.Timeout | undefined
   /** Counts the operator's changes. A lease is valid while it has the current generation. */
   generation = 0
 

@@ -119,7 +119,7 @@ export class JwtVerifier {
   private readonly refreshWaiters = new FairQueue<() => void>(REFRESH_WAITERS_MAX)
   /** Keys that the library failed to use and that have already been logged. */
   private readonly unusableKeys = new WeakSet<VerificationKey>()
-  private jose: Promise<Jose> | undefined = undefined
+  private jose: Promise<Jose> | undefined
 
   constructor(options: JwtVerifierOptions) {
     this.options = options

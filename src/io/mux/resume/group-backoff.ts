@@ -17,7 +17,7 @@ export class GroupBackoff {
   /** New waiters go first, so that they do not queue behind some that keep failing. */
   private readonly newWaiters = new Set<(turn: Turn) => void>()
   private readonly retryingWaiters = new Set<(turn: Turn) => void>()
-  private timer: NodeJS.Timeout | undefined = undefined
+  private timer: NodeJS.Timeout | undefined
   private probeCount = 0
   private delayMinMs = 0
 

@@ -52,17 +52,17 @@ const PATH_CLOSED: ResumeRefusal = { refused: 'unavailable', reason: 'the new pa
 export class Resumer implements ResumeEvents, Searcher {
   private readonly stream: ResumableStream
   private readonly options: ResumerOptions
-  private ticket: Ticket | undefined = undefined
+  private ticket: Ticket | undefined
   private attemptCount = 0
   private unstablePathCount = 0
   private attachedAtMs = Number.NEGATIVE_INFINITY
   /** Until when to search although the connection is not interrupted: to migrate or to abort it. */
   private searchUntilMs = 0
   /** The reset code that ends the connection at the agent, once this end has closed. */
-  private abortCode: number | undefined = undefined
+  private abortCode: number | undefined
   private hasReportedWaiting = false
   /** Cancels the search. Set while one is running. */
-  private controller: AbortController | undefined = undefined
+  private controller: AbortController | undefined
 
   constructor(stream: ResumableStream, options: ResumerOptions) {
     this.stream = stream

@@ -26,7 +26,7 @@ interface RequestConnection extends WritableConnection {
 export class Http1Request implements ClientRequest {
   private readonly connection: RequestConnection
   private readonly connectionOptions: ConnectionOptions
-  private inFlightHandler: InFlightHandler | undefined = undefined
+  private inFlightHandler: InFlightHandler | undefined
   readonly head: ReceivedHead
   readonly expectation: Expectation
   readonly hasBody: boolean
@@ -125,10 +125,10 @@ const LINGER_MS = 5_000
  */
 class Http1RequestBody implements RequestBody, BodyHandler {
   private readonly socket: Socket
-  private handler: BodyHandler | undefined = undefined
+  private handler: BodyHandler | undefined
   /** Data that arrived before a handler was attached. */
   private bufferedChunks: Uint8Array[] = []
-  private trailers: RawHeaders | undefined = undefined
+  private trailers: RawHeaders | undefined
   private isDiscarded = false
   isPaused = false
   isComplete: boolean

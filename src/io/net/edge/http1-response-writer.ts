@@ -79,7 +79,7 @@ export interface RespondableRequest {
 export class Http1ResponseWriter implements ResponseWriter, Flushable {
   private readonly connection: WritableConnection
   private readonly request: RespondableRequest
-  private handler: ResponseWriterHandler | undefined = undefined
+  private handler: ResponseWriterHandler | undefined
   private framingKind: ResponseFraming = 'none'
   private chunks: (string | Uint8Array)[] = []
   private chunkBytes = 0

@@ -37,7 +37,7 @@ export function toNodeJsRequestHead({ head, socket }: ClientRequest) {
 export class LocalRequest {
   private readonly request: ClientRequest
   /** Created on first use, because creating and aborting a signal is slow. */
-  private abortController: AbortController | undefined = undefined
+  private abortController: AbortController | undefined
   private readonly bodyTimer: NodeJS.Timeout | undefined
   readonly method: string
   /** The request target in origin-form, or `*` for OPTIONS. */

@@ -73,7 +73,7 @@ export class LocalServer {
   private readonly options: LocalServerOptions
   private readonly connections: Http1Connections
   private readonly server: Server
-  private timer: NodeJS.Timeout | undefined = undefined
+  private timer: NodeJS.Timeout | undefined
 
   constructor(options: LocalServerOptions) {
     const { timeoutMs, security, guard, handler } = options

@@ -35,7 +35,7 @@ export class RequestRewriter {
   private readonly rewrite: HeadRewriter
   private readonly handler: RequestRewriteHandler
   private readonly headReader = new HeadReader(HEAD_BYTES_MAX, decodeLatin1)
-  private body: BodyDecoder | undefined = undefined
+  private body: BodyDecoder | undefined
   /**
    * Data received after the request, buffered until a 101 arrives. Bounded by the flow-control
    * window. Undefined after a 101.

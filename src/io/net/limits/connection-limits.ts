@@ -74,8 +74,8 @@ export class ConnectionLimits {
   private max: number
   private maxPerAddress: number
   /** The listening server. Node drops connections above `max` right after accepting them. */
-  private server: Server | undefined = undefined
-  private firstByteWaiter: FirstByteWaiter | undefined = undefined
+  private server: Server | undefined
+  private firstByteWaiter: FirstByteWaiter | undefined
   private readonly countByAddress = new Map<string, number>()
   private openCount = 0
   /**
@@ -84,7 +84,7 @@ export class ConnectionLimits {
    */
   private transferredCount = 0
   private emptySinceMs = performance.now()
-  private onEmpty: (() => void) | undefined = undefined
+  private onEmpty: (() => void) | undefined
 
   constructor(options: ConnectionLimitsOptions) {
     this.options = options

@@ -24,7 +24,7 @@ export class FirstByteWaiter {
   private readonly options: FirstByteWaiterOptions
   /** The accept time of each connection, oldest first. */
   private readonly acceptedAtMs = new Map<Socket, number>()
-  private timer: NodeJS.Timeout | undefined = undefined
+  private timer: NodeJS.Timeout | undefined
 
   constructor(options: FirstByteWaiterOptions) {
     this.options = options

@@ -28,7 +28,7 @@ export class CoarseTimer {
   private addedCount = 0
   private tickIndex = 0
   private size = 0
-  private timer: NodeJS.Timeout | undefined = undefined
+  private timer: NodeJS.Timeout | undefined
 
   /** Registers an object to be ticked. Returns a function that unregisters it. */
   add(tickable: Tickable): () => void {

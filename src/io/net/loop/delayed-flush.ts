@@ -13,7 +13,7 @@ const DELAY_MS = 5
  */
 export class DelayedFlusher {
   private readonly pendingFlushables = new SlotSet<DelayedFlushable>()
-  private timer: NodeJS.Timeout | undefined = undefined
+  private timer: NodeJS.Timeout | undefined
   private readonly flushAll = (): void => {
     for (const flushable of this.pendingFlushables.toArray()) {
       this.pendingFlushables.remove(flushable)

@@ -17,7 +17,7 @@ const SWEEP_INTERVAL_MS = 100
  * process alive.
  */
 export class InFlightSet<T extends WithDeadline> extends SlotSet<T> {
-  private timer: NodeJS.Timeout | undefined = undefined
+  private timer: NodeJS.Timeout | undefined
 
   override add(member: T): void {
     super.add(member)

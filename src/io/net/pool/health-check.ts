@@ -33,12 +33,12 @@ export function isHealthPath(path: string): boolean {
 /** An active health check that periodically sends a GET to a service. Any 2xx or 3xx passes. */
 export class HealthCheck {
   private readonly options: HealthCheckOptions
-  private timer: NodeJS.Timeout | undefined = undefined
+  private timer: NodeJS.Timeout | undefined
   private cancel = (): void => {}
   /** Whether the last health check passed. Undefined until the first check completes. */
-  isUp: boolean | undefined = undefined
+  isUp: boolean | undefined
   /** Why the last check failed. While this is set, requests are routed to other listeners. */
-  failure: string | undefined = undefined
+  failure: string | undefined
 
   constructor(options: HealthCheckOptions) {
     this.options = options

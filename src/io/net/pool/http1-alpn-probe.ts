@@ -48,7 +48,7 @@ export class Http1AlpnProbe {
   private state: State = { kind: 'unknown' }
   private callbacks: Http1ProbeCallback[] = []
   /** Cancels the ALPN probe. Set only while a probe is in progress. */
-  private cancelDial: (() => void) | undefined = undefined
+  private cancelDial: (() => void) | undefined
 
   constructor(options: Http1ProbeOptions) {
     this.options = options

@@ -16,7 +16,7 @@ export interface Http2BodyHandler {
 export class Http2ResponseBody {
   private readonly stream: ClientHttp2Stream
   /** The body's handler. Undefined before `read`, and after the body ends or is cancelled. */
-  private handler: Http2BodyHandler | undefined = undefined
+  private handler: Http2BodyHandler | undefined
   private hasEndStream = false
   private remainingBytes = Number.POSITIVE_INFINITY
 

@@ -20,10 +20,10 @@ export class Http2Socket implements Flushable {
   private readonly socket: Socket
   private readonly flusher: BatchFlusher
   private readonly output: SocketOutput
-  private protocol: Http2Protocol | undefined = undefined
+  private protocol: Http2Protocol | undefined
   private isFlushScheduled = false
   /** The socket's error, if it has failed. */
-  error: Error | undefined = undefined
+  error: Error | undefined
 
   constructor(socket: Socket, flusher: BatchFlusher) {
     this.socket = socket

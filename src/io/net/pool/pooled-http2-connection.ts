@@ -80,7 +80,7 @@ export class PooledHttp2Connection implements ConnectionOwner {
    * When this connection started waiting for the service. Set by sending a request, and cleared
    * when any data arrives. Used to detect a dead connection.
    */
-  private awaitingDataSinceMs: number | undefined = undefined
+  private awaitingDataSinceMs: number | undefined
   /**
    * Whether a request has completed on this connection. If so, a later failure may only mean that
    * the service's keep-alive timeout has expired.

@@ -41,16 +41,16 @@ const QUOTA_EXEMPT_READS = 64
  */
 export class PooledSocket implements Flushable {
   /** The underlying socket. Undefined until the dial completes. */
-  socket: Socket | undefined = undefined
+  socket: Socket | undefined
   private pendingWrites: (Uint8Array | string)[] = []
   private pendingBytes = 0
   /**
    * A request head that waits for the flush. Corking is slower, and needed only if a body follows.
    */
-  private heldHead: string | undefined = undefined
-  private cancelDial: (() => void) | undefined = undefined
+  private heldHead: string | undefined
+  private cancelDial: (() => void) | undefined
   /** Replaces the socket if the service turns out to have closed it before the first write. */
-  private redial: (() => void) | undefined = undefined
+  private redial: (() => void) | undefined
   user: PooledSocketHandler | undefined
   /**
    * Whether the socket has served a request before. If so, a failure may only mean that the
@@ -66,7 +66,7 @@ export class PooledSocket implements Flushable {
   /** The socket is not reused after this time. */
   retireAtMs = Number.POSITIVE_INFINITY
   /** Called if the service closes the socket while it is idle. */
-  onIdleClose: (() => void) | undefined = undefined
+  onIdleClose: (() => void) | undefined
   /** Bytes received since the socket was last taken from the pool. */
   receivedBytes = 0
   /** Whether the service has ever sent data on this socket. */
@@ -75,7 +75,7 @@ export class PooledSocket implements Flushable {
    * The ID of the client connection that this socket is pinned to, after NTLM or Negotiate
    * authentication.
    */
-  pinnedConnectionId: string | undefined = undefined
+  pinnedConnectionId: string | undefined
   /**
    * Whether the socket must not be reused, because NTLM or Negotiate authenticated it for an
    * unknown client connection.
@@ -86,8 +86,8 @@ export class PooledSocket implements Flushable {
   /** The number of reads since the socket was last taken from the pool. */
   private readCount = 0
   private onData: (chunk: Buffer) => void = () => {}
-  private error: Error | undefined = undefined
-  private writeError: Error | undefined = undefined
+  private error: Error | undefined
+  private writeError: Error | undefined
 
   /** `quota` limits the event-loop time of long responses, and is shared by the pool's sockets. */
   constructor(

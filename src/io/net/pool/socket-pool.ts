@@ -80,7 +80,7 @@ export class SocketPool {
    */
   private earlyCloseMs = Number.POSITIVE_INFINITY
   private earlyCloseExpiresAtMs = 0
-  private sweepTimer: NodeJS.Timeout | undefined = undefined
+  private sweepTimer: NodeJS.Timeout | undefined
   private isClosed = false
 
   constructor(options: SocketPoolOptions) {

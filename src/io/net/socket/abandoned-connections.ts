@@ -20,7 +20,7 @@ const POLL_INTERVAL_MS = 250
  */
 export class AbandonedConnectionReaper<T extends TrackedConnection> implements Iterable<T> {
   private readonly connections = new Map<T, { progress: number; sinceMs: number }>()
-  private timer: NodeJS.Timeout | undefined = undefined
+  private timer: NodeJS.Timeout | undefined
 
   get size(): number {
     return this.connections.size

@@ -235,7 +235,7 @@ class DialRace {
   private readonly errors: Error[] = []
   private startedCount = 0
   private attemptDelayMs = ATTEMPT_DELAY_MS
-  private timer: NodeJS.Timeout | undefined = undefined
+  private timer: NodeJS.Timeout | undefined
 
   constructor(addresses: readonly LookupAddress[], host: DialRaceDeps) {
     this.addresses = addresses

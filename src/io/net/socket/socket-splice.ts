@@ -49,9 +49,9 @@ export class SocketSplice implements StreamHandler, TrackedConnection {
   private isFinished = false
   private readonly supportsHalfClose: boolean
   /** The reason that the peer gave for resetting the stream, if any. */
-  peerResetReason: string | undefined = undefined
+  peerResetReason: string | undefined
   /** Called with the size of each chunk in either direction. */
-  onBytes: ((byteCount: number) => void) | undefined = undefined
+  onBytes: ((byteCount: number) => void) | undefined
 
   /** `onClosed` is called once the socket has closed. */
   constructor(

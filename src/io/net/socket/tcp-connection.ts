@@ -20,7 +20,7 @@ class ConnectTimeoutError extends CodedError<'connect-timeout'> {
 export class ForbiddenDialError extends CodedError<'forbidden'> {
   override readonly name = 'ForbiddenDial'
   /** The limit that denied an otherwise allowed target. It is logged, but not sent to clients. */
-  deniedBy: string | undefined = undefined
+  deniedBy: string | undefined
 }
 
 export interface TcpConnectionOptions {
@@ -62,10 +62,10 @@ export class TcpConnection implements StreamHandler, TrackedConnection {
   private readonly earlyData: Uint8Array[] = []
   private hasEnded = false
   /** Set if the client ended both directions before the service accepted the connection. */
-  private earlyCloseError: YamuxError | undefined = undefined
+  private earlyCloseError: YamuxError | undefined
   private isClosed = false
-  private socket: Socket | undefined = undefined
-  private splice: SocketSplice | undefined = undefined
+  private socket: Socket | undefined
+  private splice: SocketSplice | undefined
 
   constructor(stream: SplicedStream, options: TcpConnectionOptions) {
     this.stream = stream

@@ -29,7 +29,7 @@ export class ClientTls {
   private readonly serverName: string | undefined
   private readonly rejectUnauthorized: boolean
   private readonly options: SecureContextOptions
-  private context: SecureContext | undefined = undefined
+  private context: SecureContext | undefined
 
   /** Throws a TlsError when a certificate or key is invalid. */
   constructor(options: ClientTlsOptions = {}) {

@@ -117,8 +117,8 @@ function isCertificate(pem: string): boolean {
  * first use and shared by all connections.
  */
 export class DefaultTrustStore {
-  private cas: readonly string[] | undefined = undefined
-  private context: tls.SecureContext | undefined = undefined
+  private cas: readonly string[] | undefined
+  private context: tls.SecureContext | undefined
 
   get caList(): readonly string[] {
     this.cas ??= loadDefaultCas()

@@ -18,10 +18,10 @@ const BURST_MS = 1_000
  */
 export class BandwidthLimiter {
   private readonly bytesPerSecond: number
-  private bucketFullAtMs: number | undefined = undefined
+  private bucketFullAtMs: number | undefined
   /** Callbacks of the waiting streams, in FIFO order. */
   private readonly queue: (() => void)[] = []
-  private timer: NodeJS.Timeout | undefined = undefined
+  private timer: NodeJS.Timeout | undefined
 
   constructor(bytesPerSecond: number) {
     this.bytesPerSecond = bytesPerSecond

@@ -94,7 +94,7 @@ export class PinnedRequest {
   readonly pin: ConnectionPin | undefined
   private readonly routeKey: RouteKey
   /** The pin to create once the selected upstream has accepted the request. */
-  pendingPin: ConnectionPin | undefined = undefined
+  pendingPin: ConnectionPin | undefined
   /** Whether the selected upstream expects the connection id in the head. */
   sendsConnectionId = false
 

@@ -54,7 +54,7 @@ class ThrottledStream implements Stream {
   private handler: StreamHandler
   private readonly inboundReservation: ByteReservation
   private readonly outboundReservation: ByteReservation
-  private innerStream: Stream | undefined = undefined
+  private innerStream: Stream | undefined
   /** Consumed bytes for which the peer has not received flow control credit yet. */
   private uncreditedBytes = 0
   private isSendBufferFull = false

@@ -63,9 +63,9 @@ export class FirstResponseHandler implements StreamHandler {
   private readonly hasOtherUpstream: () => boolean
   private readonly connections: AbandonedConnectionReaper<TrackedConnection>
   private readonly span: RelaySpan | undefined
-  private connection: RelayedConnection | undefined = undefined
-  private upstream: SplicedUpstream | undefined = undefined
-  private splicedTunnel: SplicedTunnel | undefined = undefined
+  private connection: RelayedConnection | undefined
+  private upstream: SplicedUpstream | undefined
+  private splicedTunnel: SplicedTunnel | undefined
 
   constructor(relayStream: Stream, options: FirstResponseOptions) {
     this.relayStream = relayStream

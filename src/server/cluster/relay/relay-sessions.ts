@@ -133,7 +133,7 @@ export class RelaySessions {
    */
   private outageTimeoutMs: number
   private isDraining = false
-  private onDrained: (() => void) | undefined = undefined
+  private onDrained: (() => void) | undefined
 
   constructor(options: RelaySessionsOptions) {
     this.options = options

@@ -60,9 +60,9 @@ const REASON_BYTES_MAX = 255
 class RelayedResponse implements StreamHandler {
   private readonly handler: StreamHandler
   private readonly onServiceUnreachable: ServiceUnreachableCallback
-  stream: Stream | undefined = undefined
+  stream: Stream | undefined
   /** The rejection received so far: a status byte followed by the reason. */
-  private refusal: Buffer | undefined = undefined
+  private refusal: Buffer | undefined
 
   constructor(handler: StreamHandler, onServiceUnreachable: ServiceUnreachableCallback) {
     this.handler = handler

@@ -75,7 +75,7 @@ export class RelayedRequest implements StreamHandler {
   private readonly dependencies: RelayDependencies
   private buffered = Buffer.alloc(0)
   /** Set while waiting for the first bytes of the request that follows the preamble. */
-  private preamble: RelayPreamble | undefined = undefined
+  private preamble: RelayPreamble | undefined
 
   constructor(relayStream: Stream, dependencies: RelayDependencies) {
     this.relayStream = relayStream

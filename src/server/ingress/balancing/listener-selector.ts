@@ -45,7 +45,7 @@ export class ListenerSelector {
    * For a network endpoint, the listeners that already failed to reach the requested target and
    * must not be retried.
    */
-  excludedListenerIds: readonly string[] | undefined = undefined
+  excludedListenerIds: readonly string[] | undefined
 
   constructor(options: SelectorOptions) {
     this.mode = options.mode

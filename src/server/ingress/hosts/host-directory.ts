@@ -38,7 +38,7 @@ export class HostDirectory {
   /** Whether any host routes by path. */
   hasPathRules = false
   /** Selects hosts for which listeners' claims are ignored, including wildcard claims. */
-  isUnclaimable: ((name: string) => boolean) | undefined = undefined
+  isUnclaimable: ((name: string) => boolean) | undefined
   /** The rules for each host, longest path first. */
   private readonly rules = new Map<string, HostRule[]>()
   private readonly findClaimingEndpoint: (name: string) => RouteKey | undefined

@@ -36,8 +36,8 @@ export class ClientResponse implements ResponseHandler, ResponseWriterHandler {
   /** True if the agent's response was replaced with a local error reply. */
   private isReplacedByError = false
   /** Set if the paths in a WebDAV listing must be rewritten. */
-  listingMapper: PathMapper | undefined = undefined
-  private listing: MultiStatusRewriter | undefined = undefined
+  listingMapper: PathMapper | undefined
+  private listing: MultiStatusRewriter | undefined
 
   constructor(writer: ResponseWriter, handler: ClientResponseHandler, observer?: BodyObserver) {
     this.writer = writer

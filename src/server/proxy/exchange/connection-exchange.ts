@@ -97,17 +97,17 @@ export class ConnectionExchange
   readonly attempts: Attempts
   /** True if the client connected to a TCP port, so its protocol is unknown. */
   private readonly isTcpPort: boolean
-  private upstream: Upstream | undefined = undefined
+  private upstream: Upstream | undefined
   /** The client's side of the splice, if it is a WebSocket rather than a raw socket. */
-  private clientStream: WebSocketStream | undefined = undefined
+  private clientStream: WebSocketStream | undefined
   /** Set instead of `clientStream` if the client resumes by itself. */
-  forwardedPath: ForwardedPath | undefined = undefined
+  forwardedPath: ForwardedPath | undefined
   /** Whether the client asks to continue a connection that was opened earlier. */
   readonly isResume: boolean
-  private pathSearch: AbortController | undefined = undefined
-  private splice: SocketSplice | undefined = undefined
+  private pathSearch: AbortController | undefined
+  private splice: SocketSplice | undefined
   /** Receives data from the tunnel stream once the connection is established. */
-  private tunnelHandler: StreamHandler | undefined = undefined
+  private tunnelHandler: StreamHandler | undefined
   status = 0
   readonly responseHeaders = []
 

@@ -52,14 +52,14 @@ export class HttpExchange
   private readonly observer: BodyObserver | undefined
   /** Whether trailers may follow a fixed-length body, in either direction. */
   private readonly hasLateTrailers: boolean
-  private upload: Upload | undefined = undefined
+  private upload: Upload | undefined
   /** Response bytes for which flow control credit has not been returned to the upstream yet. */
   private uncreditedBytes = 0
   /**
    * Releases the memory reserved in the buffer budget. Set only while the end of a complete
    * response is still buffered for the client.
    */
-  private releaseBufferedTail: (() => void) | undefined = undefined
+  private releaseBufferedTail: (() => void) | undefined
 
   constructor(
     { body, response }: Pick<ClientRequest, 'body' | 'response'>,

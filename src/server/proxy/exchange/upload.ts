@@ -24,7 +24,7 @@ export class Upload implements BodyHandler {
   /** The number of body bytes received so far. */
   byteCount = 0
   /** The request trailers. Undefined until the body is complete. */
-  private trailers: RawHeaders | undefined = undefined
+  private trailers: RawHeaders | undefined
   /**
    * Everything written so far, for a retry. Undefined once it exceeds the limit or is no longer
    * needed.

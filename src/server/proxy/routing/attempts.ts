@@ -146,11 +146,11 @@ export class Attempts implements WithDeadline, WorkProgress {
   private readonly options: AttemptsOptions
   private readonly startedMs: number
   private state: AttemptState = 'searching'
-  private route: Route | undefined = undefined
+  private route: Route | undefined
   /** The current attempt's stream. Undefined while searching. */
-  stream: Stream | undefined = undefined
+  stream: Stream | undefined
   /** The upstream of the latest attempt. */
-  private upstream: Upstream | undefined = undefined
+  private upstream: Upstream | undefined
   private attemptCount = 0
   /** True while every failed attempt is known to have failed before a service processed it. */
   private isUnprocessed = true
@@ -158,15 +158,15 @@ export class Attempts implements WithDeadline, WorkProgress {
    * When to stop waiting for the endpoint to reconnect. Undefined until the request first has to
    * wait.
    */
-  private holdDeadlineMs: number | undefined = undefined
+  private holdDeadlineMs: number | undefined
   /**
    * The rejection to send instead of retrying. Set if access was revoked while the request was in
    * flight.
    */
-  private rejection: LocalReply | undefined = undefined
-  private reason: string | undefined = undefined
-  private localReply: LocalReply | undefined = undefined
-  private cause: ErrorCause | undefined = undefined
+  private rejection: LocalReply | undefined
+  private reason: string | undefined
+  private localReply: LocalReply | undefined
+  private cause: ErrorCause | undefined
   /**
    * When the response timeout expires. The timer (`deadlineMs`) may fire earlier, to check whether
    * the request is still being sent.

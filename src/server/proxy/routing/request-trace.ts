@@ -87,15 +87,15 @@ export class RequestTrace {
   attemptContext: SpanContext
   private attemptCount = 0
   /** When the current attempt started. Undefined if none is in progress. */
-  private startMs: number | undefined = undefined
+  private startMs: number | undefined
   /**
    * When the request was sent to the upstream. Undefined once no more spans are expected from the
    * agent.
    */
-  private sentMs: number | undefined = undefined
-  private endMs: number | undefined = undefined
+  private sentMs: number | undefined
+  private endMs: number | undefined
   /** Parses the agent's report of its call to the service, which follows the response. */
-  private agentReportParser: ServiceCallParser | undefined = undefined
+  private agentReportParser: ServiceCallParser | undefined
   private hasEnded = false
 
   constructor(options: RequestTraceOptions) {

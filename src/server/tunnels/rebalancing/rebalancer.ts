@@ -45,7 +45,7 @@ export class Rebalancer {
   private readonly options: RebalancerOptions
   private readonly demand: UpstreamDemand
   private isRequestingUpstreams = false
-  private timer: NodeJS.Timeout | undefined = undefined
+  private timer: NodeJS.Timeout | undefined
 
   constructor(options: RebalancerOptions) {
     this.options = options

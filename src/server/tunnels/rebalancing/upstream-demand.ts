@@ -40,7 +40,7 @@ export interface HandshakeObservations {
  */
 export class UpstreamDemand {
   private readonly handshakeObservations: HandshakeObservations
-  private sinceMs: number | undefined = undefined
+  private sinceMs: number | undefined
   private cooldownUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(listeners: HandshakeObservations) {

@@ -60,7 +60,7 @@ export class AgentRow {
   /** Whether the agent's key pair is connected from several machines at once. */
   isDuplicated = false
   /** Identifies the latest update failure, so that a reconnect does not report it again. */
-  knownFailureId: string | undefined = undefined
+  knownFailureId: string | undefined
   /**
    * The agent's listeners at the time the row was last indexed. Needed to remove the row from the
    * endpoint index.

@@ -30,7 +30,7 @@ export class AccessRules {
   /** The problems to report to the operator: one for each invalid stored rule. */
   problems: readonly ProblemDetails[] = []
   /** The rule that `sharing.enabled` adds. It comes last, so any other rule overrides it. */
-  sharingRule: AccessRule | undefined = undefined
+  sharingRule: AccessRule | undefined
   private fileRules: readonly AccessRule[]
   /** The fingerprints of the config file's rules that were written for deleted tenants, by ID. */
   private readonly inheritedFileRules = new Map<string, readonly string[]>()

@@ -17,7 +17,7 @@ export class GrpcResponseWriter extends Http2ResponseWriter {
    * Buffers partial gRPC messages. Created when the head is sent, and only if the service responded
    * with gRPC.
    */
-  private messageBuffer: GrpcMessageBuffer | undefined = undefined
+  private messageBuffer: GrpcMessageBuffer | undefined
   /**
    * Bytes promised by Content-Length that have not been sent yet. Trailers can be sent only when
    * this is 0.
@@ -123,7 +123,7 @@ export class GrpcMessageBuffer {
    * Holds the incomplete gRPC message. Sized for the 5-byte prefix at first, and for the whole
    * message once its length is known. Undefined between messages.
    */
-  private buffer: Buffer | undefined = undefined
+  private buffer: Buffer | undefined
   private bufferedBytes = 0
   /**
    * The remaining bytes of a large message that is being streamed. Infinite if the body is not

@@ -71,8 +71,8 @@ export class Http2Request implements ClientRequest, Flushable {
   private readonly connection: RequestConnection
   private readonly stream: Stream
   private readonly headersMax: number
-  private inFlightHandler: InFlightHandler | undefined = undefined
-  private resetReply: LocalReply | undefined = undefined
+  private inFlightHandler: InFlightHandler | undefined
+  private resetReply: LocalReply | undefined
   readonly head: ReceivedHead
   readonly body: Http2RequestBody
   readonly response: Http2ResponseWriter
@@ -227,13 +227,13 @@ const ZERO_COPY_FRACTION_MIN = 1 / 8
 /** A request body on an HTTP/2 stream. Flow control credit is returned as the body is read. */
 class Http2RequestBody implements RequestBody {
   private readonly stream: Stream
-  private handler: BodyHandler | undefined = undefined
+  private handler: BodyHandler | undefined
   /** Chunks that arrived while the body was paused or had no reader. */
   private bufferedChunks: Uint8Array[] = []
   /**
    * The request trailers. Set when the body ends, and cleared once the handler has been notified.
    */
-  private trailers: RawHeaders | undefined = undefined
+  private trailers: RawHeaders | undefined
   private isDelivering = false
   private isDiscarded = false
   isComplete: boolean

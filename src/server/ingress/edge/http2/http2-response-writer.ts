@@ -33,8 +33,8 @@ export interface Http2ResponseWriterOptions {
 export class Http2ResponseWriter implements ResponseWriter, Flushable {
   private readonly stream: Stream
   private readonly options: Http2ResponseWriterOptions
-  private handler: ResponseWriterHandler | undefined = undefined
-  private pendingHead: ResponseHead | undefined = undefined
+  private handler: ResponseWriterHandler | undefined
+  private pendingHead: ResponseHead | undefined
   private pendingBytes: Uint8Array = NO_BYTES
   headersSent = false
 
