@@ -5,7 +5,6 @@ import type { Metrics } from '../metrics/metrics.ts'
 import { AdminGate } from './gates/admin-gate.ts'
 import { type AuthConfig, hasLocalKeys, isAuthEnabled, type TenantConfig } from './settings.ts'
 import { getJwksOrMetadataUrl, type IssuerLocation } from './keys/issuer-keys.ts'
-import { getIssuerVariants } from './keys/issuer-metadata.ts'
 import type { IssuerConfig } from './issuer-settings.ts'
 import {
   getAcceptedIssuers,
@@ -21,10 +20,10 @@ import {
 } from './tokens/jwt-verifier.ts'
 import type { KeySetStatus } from './keys/jwks-keys.ts'
 import type { KeySource } from './keys/key-source.ts'
-import { type KeySharer, KeySharing } from './keys/key-sharing.ts'
+import { type KeyHolder, KeySharing } from './keys/key-sharing.ts'
 import { KeyTrust, type TrustedKeys } from './keys/key-trust.ts'
 import { describeTooShort, HMAC_BYTES_MIN, type VerificationKey } from './keys/verification-key.ts'
-import { hasFixedKeys, KeySources } from './keys/key-sources.ts'
+import { KeySources } from './keys/key-sources.ts'
 import { PortGate, type RefusalCounts } from './gates/port-gate.ts'
 import { ProxyGate } from './gates/proxy-gate.ts'
 import { RevokedTokens } from './tokens/revoked-tokens.ts'
@@ -58,6 +57,7 @@ export class Authentication {
   /** Counts rejected requests and listeners. */
   readonly refusals: RefusalCounts
   readonly revokedTokens = new RevokedTokens()
+  readonly keySharing: KeySharing
   /** Called when the operator has removed a key that open connections may use. */
   onKeysWithdrawn: () => void = () => {}
   /** Lists the IDs of the keys with which nodes sign the tokens of enrolled agents. */
@@ -70,15 +70,11 @@ export class Authentication {
   private readonly keySourcesByConfig = new Map<AuthConfig | IssuerConfig, KeySource>()
   /** By port or tenant, and then by issuer. The empty issuer stands for the section's own keys. */
   private readonly trusts = new Map<string, Map<string, KeyTrust>>()
-  /**
-   * Detects admin keys that other ports or tenants also use. Undefined until all keys are loaded,
-   * or if the admin port requires no token.
-   */
-  private keySharing: KeySharing | undefined
 
   constructor(options: AuthenticationOptions) {
     this.options = options
     const { metrics, logger, tenants } = options
+    this.keySharing = new KeySharing(logger)
     this.verifiedTokens = metrics.counterFamily(
       'piko_auth_tokens_total',
       'Tokens verified, by method: signature check or cache hit.',
@@ -100,7 +96,7 @@ export class Authentication {
     this.keySources = new KeySources({
       logger,
       onLoad: (succeeded) => loadCounter.withLabels(succeeded ? 'loaded' : 'failed').inc(),
-      onChange: () => this.keySharing?.update(),
+      onChange: () => this.keySharing.update(),
       onSettled: (source) => this.withdrawMissingKeys(source),
     })
     this.tenants = this.createTenantVerifiers(tenants)
@@ -138,7 +134,7 @@ export class Authentication {
       logger,
       revokedTokens,
     })
-    this.adminGate = new AdminGate(gate, () => this.keySharing)
+    this.adminGate = new AdminGate(gate, this.keySharing)
   }
 
   /** Loads the keys and the JWT library. Rejects if a key file is unusable. */
@@ -146,18 +142,22 @@ export class Authentication {
     this.logRequirements()
     const verifiers = Array.from(this.verifiers.values(), async (verifier) => verifier.start())
     await Promise.all([this.keySources.start(), ...verifiers])
-    const adminKeys = this.keySourcesByConfig.get(this.options.admin)
-    if (adminKeys === undefined) return
-    this.keySharing = new KeySharing(adminKeys, this.findAdminKeySharers(), this.options.logger)
+    this.keySharing.set([
+      ...(['admin', 'proxy', 'upstream'] as const).map((port) =>
+        this.listKeyHolders(port, this.options[port]),
+      ),
+      ...Array.from(this.tenants.all(), ({ id, auth }) =>
+        this.listKeyHolders(`tenant ${id}`, auth, id),
+      ),
+    ])
   }
 
   /** Adds or replaces a tenant created at run time. Passing undefined deletes the tenant. */
   setTenant(id: string, tenant: TenantConfig | undefined): void {
     const name = `tenant ${id}`
-    this.keySharing?.remove(name)
     this.tenants.set(id, tenant)
     this.withdrawRemovedIssuers(name, tenant?.auth)
-    if (tenant !== undefined) this.keySharing?.add(this.findKeySharers(name, tenant.auth))
+    this.keySharing.set([this.listKeyHolders(name, tenant?.auth, id)])
   }
 
   /**
@@ -172,11 +172,6 @@ export class Authentication {
     return new ProviderVerifier(location.issuer, keySource, (issuer) =>
       this.createJwtVerifier({ ...verifierOptions, issuer }),
     )
-  }
-
-  /** Returns the keys that a port's or tenant's auth section configures directly, if any. */
-  getKeySource(auth: AuthConfig): KeySource | undefined {
-    return this.keySourcesByConfig.get(auth)
   }
 
   /** Returns the ids of the tenants that have this domain in their `domains` setting. */
@@ -271,29 +266,16 @@ export class Authentication {
     )
   }
 
-  /**
-   * Returns the ports and tenants that might share a key with the admin port. These are the ones
-   * whose tokens have no audience or issuer that distinguishes them from admin tokens.
-   */
-  private findAdminKeySharers(): KeySharer[] {
-    const { proxy, upstream } = this.options
-    return [
-      ...this.findKeySharers('proxy', proxy),
-      ...this.findKeySharers('upstream', upstream),
-      ...[...this.tenants.all()].flatMap(({ id, auth }) =>
-        this.findKeySharers(`tenant ${id}`, auth),
-      ),
-    ]
-  }
-
-  private findKeySharers(name: string, auth: AuthConfig): KeySharer[] {
-    const { admin } = this.options
-    return [auth, ...auth.issuers].flatMap((keyConfig) => {
-      const source = this.keySourcesByConfig.get(keyConfig)
-      if (source === undefined || differInAudienceOrIssuer(admin, keyConfig)) return []
-      const isFixed = keyConfig === auth && hasFixedKeys(auth)
-      return [{ name, source, isSameKeySet: useSameKeySet(admin, keyConfig), isFixed }]
+  private listKeyHolders(
+    owner: string,
+    auth: AuthConfig | undefined,
+    tenantId?: string,
+  ): [owner: string, KeyHolder[]] {
+    const holders = (auth ? [auth, ...auth.issuers] : []).flatMap((config) => {
+      const source = this.keySourcesByConfig.get(config)
+      return source === undefined ? [] : [{ owner, tenantId, config, source }]
     })
+    return [owner, holders]
   }
 
   private createTenantVerifiers(staticTenants: readonly TenantConfig[]): TenantVerifiers {
@@ -407,31 +389,4 @@ export class Authentication {
     }
     this.verifiers.delete(auth)
   }
-}
-
-/**
- * Whether two auth sections require different audiences or issuers, so that neither accepts the
- * other's tokens.
- */
-function differInAudienceOrIssuer(auth: AuthConfig, other: AuthConfig | IssuerConfig): boolean {
-  const areSetAndDifferent = (a: string, b: string) => a !== '' && b !== '' && a !== b
-  const issuers = 'jwks' in other ? [other.issuer] : getIssuerVariants(other.issuer)
-  return (
-    areSetAndDifferent(auth.audience, other.audience) ||
-    issuers.every((issuer) => areSetAndDifferent(auth.issuer, issuer))
-  )
-}
-
-/**
- * Whether both sections use the same key set. A key set located through OIDC discovery is assumed
- * to match any key set URL on the issuer's origin.
- */
-function useSameKeySet({ jwks }: AuthConfig, other: AuthConfig | IssuerConfig): boolean {
-  if (jwks.endpoint === '') return false
-  const { href, origin } = new URL(jwks.endpoint)
-  if ('jwks' in other)
-    return other.jwks.endpoint !== '' && new URL(other.jwks.endpoint).href === href
-  return other.jwksUrl === ''
-    ? getJwksOrMetadataUrl(other).origin === origin
-    : getJwksOrMetadataUrl(other).href === href
 }

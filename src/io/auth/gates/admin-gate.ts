@@ -35,15 +35,11 @@ export function checkAdminScope(
 export class AdminGate {
   readonly expiringTokens = new ExpiringTokens()
   private readonly gate: PortGate
-  private readonly getKeySharing: () => KeySharing | undefined
+  private readonly keySharing: KeySharing
 
-  /**
-   * `getKeySharing` returns the detector of shared admin keys, or undefined if the admin port
-   * requires no token.
-   */
-  constructor(gate: PortGate, getKeySharing: () => KeySharing | undefined) {
+  constructor(gate: PortGate, keySharing: KeySharing) {
     this.gate = gate
-    this.getKeySharing = getKeySharing
+    this.keySharing = keySharing
   }
 
   /** True if authentication is disabled. */
@@ -68,7 +64,7 @@ export class AdminGate {
     return whenResolved(this.gate.admit(credentials), (identity) => {
       if ('refused' in identity || identity.grant === undefined) return identity
       const { grant } = identity
-      const isSharedKey = this.getKeySharing()?.isShared(grant.keyFingerprint) === true
+      const isSharedKey = this.keySharing.isAdminKeyShared(grant.keyFingerprint)
       // The admin server checks a scoped token against each operation and route.
       const denial = grant.adminScopes ? undefined : checkAdminScope(grant, scope, isSharedKey)
       if (denial !== undefined) return this.gate.refuse(denial)

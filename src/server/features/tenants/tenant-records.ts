@@ -23,7 +23,7 @@ import {
   recordHandler,
 } from '../../state/records/record-kind.ts'
 import { type NodeServices, type PrimaryServices, defineFeature } from '../feature.ts'
-import { KeyReuseWarnings } from './key-reuse-warnings.ts'
+import { findKeyReuseProblems, getKeyReuseWarning } from './key-reuse-warnings.ts'
 import { TenantDeletions } from './tenant-deletions.ts'
 import {
   type TenantDocument,
@@ -80,8 +80,6 @@ class TenantRecords {
   readonly recordHandlers: readonly RecordHandler[]
   private readonly node: NodeServices
   private readonly deletions: TenantDeletions
-  /** Undefined in a worker. */
-  private readonly keyReuse: KeyReuseWarnings | undefined
   /**
    * The IDs of deleted tenants whose tunnels still have to be closed, even if the ID has since been
    * reused.
@@ -121,8 +119,7 @@ class TenantRecords {
       ...this.deletions.recordHandlers,
       recordHandler(TENANT, (id, record) => this.onRecordChanged(id, record?.value)),
     ]
-    this.keyReuse = primary && new KeyReuseWarnings(node)
-    primary?.problems.watch(() => this.keyReuse?.getProblems() ?? [])
+    primary?.problems.watch(() => findKeyReuseProblems(node.authentication.keySharing))
   }
 
   list(): TenantsDocument {
@@ -214,7 +211,7 @@ class TenantRecords {
     result: WriteResult,
     creationWarnings: readonly string[] = [],
   ): TenantWrittenDocument {
-    const keyWarning = this.keyReuse?.getWarning(id) ?? []
+    const keyWarning = getKeyReuseWarning(this.node.authentication.keySharing, id) ?? []
     const warnings = (result.warnings ?? []).concat(keyWarning, creationWarnings)
     return { id, ...result, ...(warnings.length > 0 && { warnings }) }
   }
@@ -259,7 +256,6 @@ class TenantRecords {
     tenants.setRuntimeTenant(id, tenant, incarnation)
     authentication.setTenant(id, tenant)
     quotas.setTenant(id, tenant)
-    this.keyReuse?.set('tenant', id, tenant?.auth)
     if (previousIncarnation === undefined) return
     this.node.openConnections.invalidate()
     if (previousIncarnation !== incarnation) this.deletedTenantIds.add(id)
