@@ -1,5 +1,5 @@
 import type { ClusterTable } from '#core/routing-table/cluster-table.ts'
-import { toError } from '#std/errors.ts'
+import { errorCode, toError } from '#std/errors.ts'
 import type { Calls, Call } from './call.ts'
 
 /** A node that did not return a result, and the reason. */
@@ -12,6 +12,9 @@ export interface MissingNode {
 export interface GatherResult<Result> {
   readonly results: readonly Result[]
   readonly missing: readonly MissingNode[]
+  /** The same results and errors, by node ID. */
+  readonly resultsByNode: ReadonlyMap<string, Result>
+  readonly errorsByNode: ReadonlyMap<string, Error>
 }
 
 /** Sends the same RPC to several nodes concurrently. Nodes that fail are reported in `missing`. */
@@ -21,18 +24,35 @@ export async function gather<Body, Result>(
   call: Call<Body, Result>,
   body: Body,
 ): Promise<GatherResult<Result>> {
-  const results: Result[] = []
-  const missingNodes: MissingNode[] = []
+  const resultsByNode = new Map<string, Result>()
+  const errorsByNode = new Map<string, Error>()
   await Promise.all(
     nodeIds.map(async (id) => {
       try {
-        results.push(await calls.call(id, call, body))
+        resultsByNode.set(id, await calls.call(id, call, body))
       } catch (error) {
-        missingNodes.push({ id, error: toError(error).message })
+        errorsByNode.set(id, toError(error))
       }
     }),
   )
-  return { results, missing: missingNodes }
+  const missing = Array.from(errorsByNode, ([id, { message }]) => ({ id, error: message }))
+  return { results: [...resultsByNode.values()], missing, resultsByNode, errorsByNode }
+}
+
+/** Returns the IDs of all nodes, so that `gather` reports the unreachable ones as missing. */
+export function memberIds(table: ClusterTable): string[] {
+  return Array.from(table.nodes()).flatMap(({ id, status }) => (status === 'left' ? [] : id))
+}
+
+/** Lists the nodes that failed. `oldNodeHint` explains the error of one that lacks the RPC. */
+export function listMissing(
+  errorsByNode: ReadonlyMap<string, Error>,
+  oldNodeHint: string,
+): MissingNode[] {
+  return Array.from(errorsByNode, ([id, error]) => ({
+    id,
+    error: errorCode(error) === 'failed' ? `${error.message}; ${oldNodeHint}` : error.message,
+  }))
 }
 
 /**

@@ -1,4 +1,3 @@
-import { errorCode, toError } from '#std/errors.ts'
 import { groupBy } from '#std/group-by.ts'
 import { compareNaturally } from '#std/natural-order.ts'
 import { shapeValidator } from '#std/shape.ts'
@@ -20,7 +19,7 @@ import {
 } from '../../admin/api/schema.ts'
 import { KeyRing } from '../../cluster/membership/key-ring.ts'
 import { createCallHandler, defineCall } from '../../cluster/rpc/call.ts'
-import type { MissingNode } from '../../cluster/rpc/gather.ts'
+import { gather, listMissing, memberIds } from '../../cluster/rpc/gather.ts'
 import { paginate } from '../../cluster/rpc/page.ts'
 import { defineFeature, type NodeServices } from '../feature.ts'
 import {
@@ -118,7 +117,14 @@ export const keyList = defineFeature({
 })
 
 async function searchKeys(node: NodeServices, search: KeySearch): Promise<KeysDocument> {
-  const { keysByNode, missingNodes } = await gatherKeys(node, search)
+  const { calls, table } = node
+  const { resultsByNode: keysByNode, errorsByNode } = await gather(
+    calls,
+    memberIds(table),
+    KEYS_CALL,
+    search,
+  )
+  const missingNodes = listMissing(errorsByNode, 'releases before 0.6.0 list no keys')
   const nodeIds = [...keysByNode.keys()].toSorted(compareNaturally)
   const reports = nodeIds.flatMap((nodeId) =>
     (keysByNode.get(nodeId)?.keys ?? []).map((key) => Object.assign(key, { nodeId })),
@@ -145,27 +151,6 @@ async function searchKeys(node: NodeServices, search: KeySearch): Promise<KeysDo
   })
   const secrets = search.cursor || search.tenant ? [] : describeSecrets(nodeIds, keysByNode)
   return { keys: [...secrets, ...keys], next, missing_nodes: missingNodes }
-}
-
-/** Asks all nodes, including unreachable ones, so that those are reported as missing. */
-async function gatherKeys(
-  { table, calls }: NodeServices,
-  search: KeySearch,
-): Promise<{ keysByNode: Map<string, NodeKeys>; missingNodes: MissingNode[] }> {
-  const keysByNode = new Map<string, NodeKeys>()
-  const missingNodes: MissingNode[] = []
-  const nodes = Array.from(table.nodes()).filter(({ status }) => status !== 'left')
-  await Promise.all(
-    nodes.map(async ({ id }) => {
-      try {
-        keysByNode.set(id, await calls.call(id, KEYS_CALL, search))
-      } catch (error) {
-        const hint = errorCode(error) === 'failed' ? '; releases before 0.6.0 list no keys' : ''
-        missingNodes.push({ id, error: toError(error).message + hint })
-      }
-    }),
-  )
-  return { keysByNode, missingNodes }
 }
 
 /** Describes each cluster secret only by the nodes that have it, so that none can be guessed. */

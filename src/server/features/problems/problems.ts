@@ -1,12 +1,12 @@
 import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
-import { errorCode, toError } from '#std/errors.ts'
 import { shapeValidator } from '#std/shape.ts'
 import { missingNodeSchema } from '../../admin/api/property-schemas.ts'
 import { operation } from '../../admin/api/operation.ts'
 import { list, object, text, time, type InferValue } from '../../admin/api/schema.ts'
-import { type Calls, defineCall, createCallHandler, parseNoBody } from '../../cluster/rpc/call.ts'
+import { defineCall, createCallHandler, parseNoBody } from '../../cluster/rpc/call.ts'
 import { ADVISORY_CODES, PROBLEM_CODES, toProblemReport } from '../../base/problems/problem-list.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
+import { gather, listMissing, memberIds } from '../../cluster/rpc/gather.ts'
 
 /** How often the node checks for raised or cleared problems. */
 const CHECK_INTERVAL_MS = 1_000
@@ -54,13 +54,16 @@ const listProblems = operation({
     `advisories ${Array.from(ADVISORY_CODES, (code) => `\`${code}\``).join(' and ')}.`,
   response: problemListSchema,
   respond: async ({ table, calls }: Pick<NodeServices, 'table' | 'calls'>) => {
-    // Include unreachable nodes, so that they appear in `missing_nodes`.
-    const nodes = Array.from(table.nodes()).filter(({ status }) => status !== 'left')
-    const nodeResults = await Promise.all(nodes.map(async ({ id }) => fetchProblems(calls, id)))
-    return {
-      problems: nodeResults.flatMap((nodeResult) => nodeResult.problems),
-      missing_nodes: nodeResults.flatMap((nodeResult) => nodeResult.missing_nodes),
+    const nodeIds = memberIds(table)
+    const { resultsByNode, errorsByNode } = await gather(calls, nodeIds, PROBLEMS_CALL, null)
+    const problems = []
+    const missingNodes = listMissing(errorsByNode, 'releases before 0.4.0 list no problems')
+    for (const id of nodeIds.filter((node) => resultsByNode.has(node))) {
+      const documents = toProblemDocuments(id, resultsByNode.get(id))
+      if (documents === undefined) missingNodes.push({ id, error: 'its list is malformed' })
+      else problems.push(...documents)
     }
+    return { problems, missing_nodes: missingNodes }
   },
 })
 
@@ -122,20 +125,14 @@ const parseReport = shapeValidator({
   since: 'text',
 })
 
-/** Fetches one node's problems. Never rejects. */
-async function fetchProblems(calls: Calls, id: string): Promise<ProblemsDocument> {
-  const toMissingNode = (error: string) => ({ problems: [], missing_nodes: [{ id, error }] })
-  try {
-    const response = await calls.call(id, PROBLEMS_CALL, null)
-    const reports = Array.isArray(response) ? response.map(parseReport) : [undefined]
-    if (!reports.every((report) => report !== undefined))
-      return toMissingNode('its list is malformed')
-    const documents = reports.map(({ code, subject, remedy, since, ...report }) => {
-      return { node_id: id, code, subject, text: report.text, remedy, since }
-    })
-    return { problems: documents, missing_nodes: [] }
-  } catch (error) {
-    const hint = errorCode(error) === 'failed' ? '; releases before 0.4.0 list no problems' : ''
-    return toMissingNode(toError(error).message + hint)
-  }
+/** Returns undefined if the node's response is malformed. */
+function toProblemDocuments(
+  nodeId: string,
+  response: unknown,
+): ProblemsDocument['problems'] | undefined {
+  const reports = Array.isArray(response) ? response.map(parseReport) : [undefined]
+  if (!reports.every((report) => report !== undefined)) return undefined
+  return reports.map(({ code, subject, remedy, since, ...report }) => {
+    return { node_id: nodeId, code, subject, text: report.text, remedy, since }
+  })
 }

@@ -1,9 +1,8 @@
 import type { Revocable } from '#io/auth/tokens/revoked-tokens.ts'
 import { oncePerMicrotask } from '#io/net/loop/once-per-microtask.ts'
 import { BoundedMap } from '#std/bounded-map.ts'
-import { toError } from '#std/errors.ts'
 import { defineCall, createCallHandler, parseTextBody } from '../../cluster/rpc/call.ts'
-import { type MissingNode, reachableIds } from '../../cluster/rpc/gather.ts'
+import { gather, type MissingNode, reachableIds } from '../../cluster/rpc/gather.ts'
 import type { Tunnel } from '../../tunnels/tunnel.ts'
 import type { NodeServices } from '../feature.ts'
 
@@ -131,25 +130,15 @@ export class RevokedConnections {
     const nodeIds = reachableIds(table).filter(
       (node) => !unsyncedNodes.some((unsyncedNode) => unsyncedNode.id === node),
     )
-    const results: Partial<ClosedCounts>[] = []
-    const missingNodes = [...unsyncedNodes]
-    const fetchCounts = async (node: string): Promise<void> => {
-      const closedCounts = await calls.call(node, CLOSED_COUNTS_CALL, id)
-      results.push(closedCounts)
-      if (closedCounts.streams === undefined && id.includes('@'))
-        missingNodes.push({ id: node, error: SUB_ONLY_WARNING })
-    }
-    const markMissing = (node: string, error: unknown): void =>
-      void missingNodes.push({
-        id: node,
-        error: `it may keep open connections: ${toError(error).message}`,
-      })
-    await Promise.all(
-      nodeIds.map(async (node) =>
-        fetchCounts(node).catch((error: unknown) => markMissing(node, error)),
-      ),
-    )
-    return { ended: sumCounts(results), missing: missingNodes }
+    const { results, resultsByNode, missing } = await gather(calls, nodeIds, CLOSED_COUNTS_CALL, id)
+    const oldNodes = [...resultsByNode]
+      .filter(([, { streams }]) => streams === undefined && id.includes('@'))
+      .map(([node]) => ({ id: node, error: SUB_ONLY_WARNING }))
+    const silentNodes = missing.map(({ id: node, error }) => ({
+      id: node,
+      error: `it may keep open connections: ${error}`,
+    }))
+    return { ended: sumCounts(results), missing: [...unsyncedNodes, ...oldNodes, ...silentNodes] }
   }
 
   /** Asks these tunnels for new tokens, and closes those that keep their withdrawn grant. */

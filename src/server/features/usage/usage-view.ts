@@ -97,7 +97,9 @@ export class UsageView implements UsageReader {
    * Fetches the bucket index of every node and of the database. The database's index comes last, so
    * its buckets are used only if no node has them.
    */
-  private async fetchIndexes(period: Period): Promise<GatherResult<UsageIndex>> {
+  private async fetchIndexes(
+    period: Period,
+  ): Promise<Pick<GatherResult<UsageIndex>, 'results' | 'missing'>> {
     const nodes = await gather(this.calls, reachableIds(this.table), INDEX_CALL, period)
     if (this.database === undefined) return nodes
     try {

@@ -1,7 +1,6 @@
-import { assert } from '#std/assert.ts'
+import { errorCode } from '#std/errors.ts'
 import { compareNaturally } from '#std/natural-order.ts'
-import { reachableIds } from '../../../cluster/rpc/gather.ts'
-import { NodeCallError } from '../../../cluster/rpc/node-calls.ts'
+import { gather, reachableIds } from '../../../cluster/rpc/gather.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
 import type { UpdateCohort, UpdateSummary } from '../../update-reports.ts'
 import {
@@ -39,7 +38,7 @@ const NO_REPORTS: UpdateSummary = { cohorts: [], failures: [], failureCount: 0, 
 export class RolloutView {
   readonly summary: UpdateSummary
   /** The failed calls to nodes whose build is therefore unknown. */
-  readonly callErrors: NodeCallError[] = []
+  readonly callErrors: Error[] = []
   private readonly services: RolloutServices
   private readonly builds: ServedBuild[] = []
   private readonly oldNodeIds: string[] = []
@@ -53,7 +52,19 @@ export class RolloutView {
   static async fetch(services: RolloutServices, group?: string): Promise<RolloutView> {
     const summary = await services.primary.features.updateReports?.summarize(group)
     const view = new RolloutView(services, summary ?? NO_REPORTS)
-    await Promise.all(reachableIds(services.table).map(async (id) => view.fetchBuild(id)))
+    const { results, errorsByNode } = await gather(
+      services.calls,
+      reachableIds(services.table),
+      SERVED_BUILD_CALL,
+      null,
+    )
+    view.builds.push(...results)
+    for (const [nodeId, error] of errorsByNode) {
+      // The handler cannot fail, so a node that responds with an error does not have it.
+      if (errorCode(error) === 'failed' || errorCode(error) === 'unsupported')
+        view.oldNodeIds.push(nodeId)
+      else view.callErrors.push(error)
+    }
     return view
   }
 
@@ -116,17 +127,6 @@ export class RolloutView {
           `${rollout.version}, because they pin no key with an unexpired signature ` +
           `(${signers.join(', ')})`
       )
-    }
-  }
-
-  private async fetchBuild(nodeId: string): Promise<void> {
-    try {
-      this.builds.push(await this.services.calls.call(nodeId, SERVED_BUILD_CALL, null))
-    } catch (error) {
-      assert(error instanceof NodeCallError, 'a call rejects with a NodeCallError')
-      // The handler cannot fail, so a node that responds with an error does not have it.
-      if (error.code === 'failed' || error.code === 'unsupported') this.oldNodeIds.push(nodeId)
-      else this.callErrors.push(error)
     }
   }
 }
