@@ -214,7 +214,8 @@ module.exports = {
       { path: '^src/', pathNot: TESTS },
       {
         path: 'node_modules/',
-        pathNot: 'node_modules/(@opentelemetry|jose|openid-client|pg|prom-client|semver|yaml)/',
+        pathNot:
+          'node_modules/(@opentelemetry|jose|openid-client|pg|prom-client|semver|tldts|yaml)/',
         dependencyTypesNot: ['type-only'],
       },
     ),

@@ -1,6 +1,7 @@
 import { basename } from 'node:path'
 import type { Metafile, OutputFile } from 'esbuild'
 import { assert } from '#std/assert.ts'
+import { escapeUnicode } from '#std/unicode-escape.ts'
 
 const SHEBANG = '#!/usr/bin/env node'
 
@@ -105,8 +106,5 @@ function toFunctionBody(module: string, { imports }: Metafile['outputs'][string]
  * character.
  */
 function escapeNonAscii(code: string): string {
-  return code.replace(
-    /[^\0-~]/g,
-    (codeUnit) => `\\u${codeUnit.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  )
+  return escapeUnicode(code, /[^\0-~]/g)
 }

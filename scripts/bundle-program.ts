@@ -19,20 +19,23 @@ const SYMLINKS = ['piko', 'pico'] as const
  */
 const BCRYPT_PATH = 'node_modules/bcryptjs/umd/index.js'
 
-/**
- * An esbuild plugin that lazy-loads the `yaml` package on first use. Every command imports the
- * package statically, but most commands run without a config file and never need it.
- */
-const LAZY_YAML: Plugin = {
-  name: 'lazy-yaml',
+/** Large packages that commands import statically, but rarely need. Each gets its own chunk. */
+const LAZY_PACKAGES = ['yaml', 'tldts']
+
+/** An esbuild plugin that loads each of LAZY_PACKAGES on first use. */
+const LAZY_LOADER: Plugin = {
+  name: 'lazy-packages',
   setup(bundler) {
-    bundler.onResolve({ filter: /^yaml$/ }, ({ kind, path }) =>
+    bundler.onResolve({ filter: new RegExp(`^(${LAZY_PACKAGES.join('|')})$`) }, ({ kind, path }) =>
       kind === 'entry-point' ? undefined : { namespace: 'lazy', path },
     )
     bundler.onResolve({ filter: /./, namespace: 'lazy' }, () => ({ external: true }))
-    bundler.onLoad({ filter: /./, namespace: 'lazy' }, async () => ({
-      contents: `for (const name of ${JSON.stringify(Object.keys(await import('yaml')))}) {
-        const get = () => require('./yaml.js').default[name]
+    bundler.onLoad({ filter: /./, namespace: 'lazy' }, async ({ path }) => ({
+      contents: `for (const name of ${JSON.stringify(Object.keys(await import(path)))}) {
+        const get = () => {
+          const chunk = require('./${path}.js')
+          return (chunk.default ?? chunk)[name]
+        }
         Object.defineProperty(exports, name, { get, enumerable: true })
       }`,
     }))
@@ -54,8 +57,11 @@ export async function bundleProgram(directory: string): Promise<BuiltPages> {
     )
   const { pages, inputs: pageInputs } = await buildPages()
   const { metafile, outputFiles } = await build({
-    entryPoints: { main: 'src/main.ts', yaml: 'yaml' },
-    plugins: [LAZY_YAML],
+    entryPoints: [
+      { in: 'src/main.ts', out: 'main' },
+      ...LAZY_PACKAGES.map((name) => ({ in: name, out: name })),
+    ],
+    plugins: [LAZY_LOADER],
     outdir: 'chunks',
     write: false,
     splitting: true,

@@ -1,3 +1,5 @@
+import { isNewerVersion } from '#io/release/version-order.ts'
+
 /** The audience of a version. The names are also npm dist-tags. */
 export type ReleaseChannel = 'latest' | 'next' | 'backport'
 
@@ -10,7 +12,7 @@ const STABLE_VERSION = /^\d+\.\d+\.\d+$/
 export function chooseChannel(version: string, publishedTags: readonly string[]): ReleaseChannel {
   if (!STABLE_VERSION.test(version)) return 'next'
   const isSuperseded = publishedTags.some(
-    (tag) => STABLE_VERSION.test(tag) && tag.localeCompare(version, 'en', { numeric: true }) > 0,
+    (tag) => STABLE_VERSION.test(tag) && isNewerVersion(tag, version),
   )
   return isSuperseded ? 'backport' : 'latest'
 }

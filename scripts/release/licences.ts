@@ -8,6 +8,11 @@ export const LICENCES_FILE = 'THIRD_PARTY_LICENSES.txt'
 
 const SEPARATOR = `\n${'='.repeat(80)}\n`
 
+/** The data in `tldts`, which that package's licence file does not mention. */
+const SUFFIX_LIST_NOTICE =
+  `${SEPARATOR}The Public Suffix List (MPL-2.0)\n\n` +
+  'Source: https://publicsuffix.org/list/\nLicence: https://mozilla.org/MPL/2.0/\n'
+
 /** Collects the licence texts of all bundled packages. */
 export function collectBundleLicences(inputs: readonly string[]): string {
   const directories = findPackageDirectories(inputs)
@@ -15,7 +20,10 @@ export function collectBundleLicences(inputs: readonly string[]): string {
     const texts = readLicenceTexts(directories[index] as string)
     return `${SEPARATOR}${name}@${version} (${license})\n\n${texts.join('\n\n')}\n`
   })
-  return `Piko includes the following packages, under these licences:\n${parts.join('')}`
+  return (
+    `Piko includes the following packages, under these licences:\n${parts.join('')}` +
+    SUFFIX_LIST_NOTICE
+  )
 }
 
 /** Reads a package's licence files, falling back to the licence section of its README. */

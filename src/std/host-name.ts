@@ -40,12 +40,19 @@ export function isWithinDomain(name: string, domain: string): boolean {
   return name === domain || name.endsWith(`.${domain}`)
 }
 
+/** A certificate's name must leave room for the prefix `_acme-challenge.` of its DNS record. */
+const CERTIFIABLE_DOMAIN = /^(?=.{1,237}$)[a-z\d-]+(\.[a-z\d-]+)+$/
+
 /**
- * Approximates the registered domain (eTLD+1), by which CAs count certificates and browsers scope
- * cookies: `example.com`, `example.co.uk`. Piko has no public suffix list, so the result may be too
- * short, in which case unrelated domains appear to be one.
+ * Returns an error unless `domain` is a lowercase DNS name that can have subdomains. With
+ * `needsCertificate`, it must also be a name that a CA can certify.
  */
-export function getRegisteredDomain(name: string): string {
-  const labelCount = /\.(co|com|org|net|ac|edu|gov|ne|or)\.[a-z]{2}$/.test(name) ? 3 : 2
-  return name.split('.').slice(-labelCount).join('.')
+export function validateDomain(
+  domain: string,
+  { needsCertificate = false } = {},
+): string | undefined {
+  const isDnsName = isHostOrWildcard(`*.${domain}`) && !/(^|\.)\d+$/.test(domain)
+  if (isDnsName && (!needsCertificate || CERTIFIABLE_DOMAIN.test(domain))) return undefined
+  const kind = /[A-Z]/.test(domain) ? 'lowercase DNS name' : 'DNS name'
+  return `domain must be a ${kind} such as piko.example.com, without https://, * or a port`
 }

@@ -1,3 +1,5 @@
+import { escapeUnicode } from './unicode-escape.ts'
+
 /** Control characters except tab and LF, Unicode line separators, and bidi overrides. */
 const CONTROL_CHARACTERS = /[^\P{Cc}\t\n]|[\u2028-\u202e\u2066-\u2069]/gu
 
@@ -6,10 +8,7 @@ const CONTROL_CHARACTERS = /[^\P{Cc}\t\n]|[\u2028-\u202e\u2066-\u2069]/gu
  * double-quoted YAML, so such documents keep their meaning.
  */
 export function escapeControls(text: string): string {
-  return text.replace(
-    CONTROL_CHARACTERS,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  )
+  return escapeUnicode(text, CONTROL_CHARACTERS)
 }
 
 type Style = 'bold' | 'red' | 'green' | 'yellow' | 'cyan'

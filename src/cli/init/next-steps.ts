@@ -8,7 +8,7 @@ import {
   listEndpointDomains,
 } from './settings.ts'
 import type { FileSet } from './write-files.ts'
-import { getRegisteredDomain } from '#std/host-name.ts'
+import { getRegisteredDomain } from '#io/net/registered-domain.ts'
 
 /** What `piko init` writes and prints for a target. */
 export interface Plan extends FileSet {

@@ -3,9 +3,8 @@ import { flag } from '#io/config/schema/number-fields.ts'
 import { type ConfigOf, section } from '#io/config/schema/section.ts'
 import { address, choice, text, url } from '#io/config/schema/text-fields.ts'
 import { cidrList } from '#io/net/limits/settings.ts'
-import { isHostOrWildcard } from '#std/host-name.ts'
+import { validateDomain } from '#std/host-name.ts'
 import type { HostPort } from '#std/host-port.ts'
-import { parseIp } from '#std/ip-address.ts'
 import { validateImage } from './image-reference.ts'
 
 const LABEL = '[a-z0-9]([a-z0-9-]*[a-z0-9])?'
@@ -18,14 +17,14 @@ const GATEWAY = new RegExp(`^(${LABEL}/)?${NAME}(:[1-9][0-9]{0,4})?$`)
 export const initFlags = section({
   domain: text({
     required: true,
-    check: validateDomain,
+    check: checkPublicDomain,
     help:
       'Domain that agents connect to, such as piko.example.com. ' +
       'Endpoints get subdomains of it.',
   }),
   shareDomain: text({
     ifEmpty: 'harmless',
-    check: (domain) => (domain === '' ? undefined : validateDomain(domain)),
+    check: (domain) => (domain === '' ? undefined : checkPublicDomain(domain)),
     help:
       "Separate registered domain for developers' shares, such as example-shares.com. " +
       'It keeps them away from the cookies of --domain.',
@@ -121,14 +120,11 @@ function requirePattern(pattern: RegExp, message: string): (value: string) => st
   return (value) => (value === '' || pattern.test(value) ? undefined : message)
 }
 
-function validateDomain(domain: string): string | undefined {
+function checkPublicDomain(domain: string): string | undefined {
   if (/(^|\.)localhost$/i.test(domain)) {
     return 'no CA issues certificates for localhost; for local use, run piko server --dev'
   }
-  const isDnsName =
-    /^[a-z0-9-]+(\.[a-z0-9-]+)+$/i.test(domain) && isHostOrWildcard(domain.toLowerCase())
-  if (isDnsName && parseIp(domain) === undefined) return undefined
-  return 'domain must be a DNS name such as piko.example.com, without https://, * or a port'
+  return validateDomain(domain.toLowerCase(), { needsCertificate: true })
 }
 
 /** Returns the listen address of the node's name server, or undefined if it has none. */

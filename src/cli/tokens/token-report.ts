@@ -6,6 +6,7 @@ import { formatKeyFingerprint } from '#io/auth/keys/key-fingerprint.ts'
 import { getKeyAlgorithms, hashKey, splitPublicPems } from '#io/auth/keys/verification-key.ts'
 import { unquote } from '#std/key-text.ts'
 import { readSigningKey } from './signing-key.ts'
+import { formatClaimTime } from '#io/auth/tokens/claims.ts'
 
 /** A decoded token. The property names and order match the command's output. */
 export interface TokenReport {
@@ -39,8 +40,8 @@ export async function reportToken(
     state: getTokenState(claims, nowMs),
     signature: keyText === '' ? 'not checked' : signer === undefined ? 'invalid' : 'valid',
     ...(signer !== undefined && { key_fingerprint: formatKeyFingerprint(hashKey(signer)) }),
-    ...(iat !== undefined && { issued_at: formatTime(iat) }),
-    expires_at: claims.exp === undefined ? 'never' : formatTime(claims.exp),
+    ...(iat !== undefined && { issued_at: formatClaimTime(iat) }),
+    expires_at: claims.exp === undefined ? 'never' : formatClaimTime(claims.exp),
     claims,
   }
 }
@@ -92,9 +93,4 @@ async function parseKeys(text: string): Promise<readonly KeyObject[]> {
   }
   const { key } = await readSigningKey(text)
   return [key.type === 'secret' ? key : createPublicKey(key)]
-}
-
-function formatTime(seconds: number): string {
-  const time = new Date(seconds * 1_000)
-  return Number.isNaN(time.getTime()) ? `${seconds} (not a valid time)` : time.toISOString()
 }

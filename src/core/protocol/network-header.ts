@@ -1,6 +1,7 @@
 import { isObject, tryParseJson, shapeValidator } from '#std/shape.ts'
 import { decodeTargetHeader, type TargetHeader } from './target-header.ts'
 import { parseTarget } from './target.ts'
+import { escapeUnicode } from '#std/unicode-escape.ts'
 
 /** A network service's definition, which a node sends to the network's agent. */
 export interface ServiceDefinition {
@@ -78,10 +79,7 @@ const LINE_FEED = 10
 const LINE_PATTERN = /^=(request|connection|release) ([\w-]{1,64})(?: (.+))?$/
 
 export function toAsciiJson(value: object): string {
-  return JSON.stringify(value).replaceAll(
-    /[^ -~]/g,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  )
+  return escapeUnicode(JSON.stringify(value), /[^ -~]/g)
 }
 
 export function encodeNetworkHeader(

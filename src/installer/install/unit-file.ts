@@ -1,3 +1,5 @@
+import { escapeUnicode } from '#std/unicode-escape.ts'
+
 /** Unit directives, one complete line each. */
 type Lines = readonly string[]
 
@@ -117,14 +119,8 @@ WantedBy=multi-user.target
  */
 export function quoteExecArgument(text: string): string {
   if (/^[\w.:/=,-]+$/.test(text)) return text
-  const escapedText = text
-    .replaceAll(/["\\]/g, String.raw`\$&`)
-    .replaceAll(/[%$]/g, '$&$&')
-    .replaceAll(
-      /\p{Cc}/gu,
-      (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
-    )
-  return `"${escapedText}"`
+  const escapedText = text.replaceAll(/["\\]/g, String.raw`\$&`).replaceAll(/[%$]/g, '$&$&')
+  return `"${escapeUnicode(escapedText, /\p{Cc}/gu)}"`
 }
 
 /** Formats one line of an EnvironmentFile (systemd.exec(5)). */

@@ -6,7 +6,7 @@ import {
 } from '#io/release/release-signature.ts'
 import { DOWNLOAD_PATH } from '#io/net/http/port-routes.ts'
 import { isSelected, type UpdateOffer } from '#core/protocol/updates.ts'
-import { isNewerVersion } from '#io/release/is-newer-version.ts'
+import { isNewerVersion } from '#io/release/version-order.ts'
 import { rotateKeys, type UpdateSettings } from '../install/update-settings.ts'
 import type { UpdateState } from '../install/update-state.ts'
 import { TRIES_MAX, UpgradeError } from './upgrade-error.ts'

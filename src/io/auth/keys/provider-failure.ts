@@ -1,6 +1,7 @@
 import { ISSUER_MISMATCH } from './issuer-metadata.ts'
 import { describeError, errorCode } from '#std/errors.ts'
 import { isObject } from '#std/shape.ts'
+import { formatClaimTime } from '../tokens/claims.ts'
 
 /** Why a login at the provider failed. */
 export interface ProviderFailure {
@@ -77,12 +78,12 @@ function describeMismatch(details: unknown): string | undefined {
     const leewaySeconds = Number(tolerance)
     const expectedBound =
       claim === 'exp'
-        ? `after ${formatTime(now - leewaySeconds)}`
-        : `by ${formatTime(now + leewaySeconds)}`
+        ? `after ${formatClaimTime(now - leewaySeconds)}`
+        : `by ${formatClaimTime(now + leewaySeconds)}`
     const remedy = 'synchronize the clocks, or raise auth.leeway'
     return (
       `${label}: expected ${expectedBound}, found ` +
-      `${formatTime(Number(claims[claim]))}; ${remedy}`
+      `${formatClaimTime(Number(claims[claim]))}; ${remedy}`
     )
   }
   if (expected === undefined) return undefined
@@ -95,9 +96,4 @@ function describeMismatch(details: unknown): string | undefined {
 
 function formatValue(value: unknown): string {
   return value === undefined ? 'none' : JSON.stringify(value).slice(0, VALUE_LENGTH_MAX)
-}
-
-function formatTime(seconds: number): string {
-  const date = new Date(seconds * 1_000)
-  return Number.isNaN(date.getTime()) ? String(seconds) : date.toISOString()
 }

@@ -72,3 +72,9 @@ function findClaim(claims: Claims, name: string): unknown {
 function isSafeNumber(value: unknown): value is number {
   return typeof value === 'number' && Math.abs(value) <= Number.MAX_SAFE_INTEGER
 }
+
+/** Formats a claim such as `exp`, in seconds. A token may have a time that no date represents. */
+export function formatClaimTime(seconds: number): string {
+  const time = new Date(Math.round(seconds * 1_000))
+  return Number.isNaN(time.getTime()) ? `${seconds} (not a valid time)` : time.toISOString()
+}

@@ -5,7 +5,7 @@ import { describeError, errorCode } from '#std/errors.ts'
 import type { Denied, RefusalReason } from '../gates/denial.ts'
 import { FairQueue } from '#std/fair-queue.ts'
 import { isScopedAdminToken, SCOPED_TOKEN_FORMAT_HINT } from './admin-scopes.ts'
-import type { Claims } from './claims.ts'
+import { type Claims, formatClaimTime } from './claims.ts'
 import { type Grant, type GrantContext, readGrant } from './grant.ts'
 import type { KeySource, RefreshOutcome } from '../keys/key-source.ts'
 import type { KeyLease, KeyTrust } from '../keys/key-trust.ts'
@@ -393,11 +393,15 @@ function denyClaim(
     return buildDenial('invalid-token', value, 'an object with arrays of strings')
   if (typeof value !== 'number') return buildDenial('invalid-token', value, 'a number of seconds')
   const valueMs = value * 1_000
-  const found = formatTime(valueMs)
+  const found = formatClaimTime(valueMs / 1_000)
   if (claim === 'exp')
-    return buildDenial('expired-token', found, `after ${formatTime(nowMs - leewayMs)}`)
+    return buildDenial(
+      'expired-token',
+      found,
+      `after ${formatClaimTime((nowMs - leewayMs) / 1_000)}`,
+    )
   const becomesValidSoon = valueMs - leewayMs - nowMs <= CLOCK_SKEW_MAX_MS
-  const expected = `not after ${formatTime(nowMs + leewayMs)}`
+  const expected = `not after ${formatClaimTime((nowMs + leewayMs) / 1_000)}`
   return buildDenial(becomesValidSoon ? 'early-token' : 'invalid-token', found, expected)
 }
 
@@ -417,10 +421,4 @@ function denyUnknownKey(
   }
   const expected = [...new Set(matchingKeys.flatMap(({ algorithms }) => algorithms))]
   return { refused: 'invalid-token', failed: { claim: 'alg', found: alg, expected } }
-}
-
-/** Formats a time as ISO 8601, or as a number of seconds if it is outside the range of Date. */
-function formatTime(timeMs: number): string {
-  const time = new Date(timeMs)
-  return Number.isNaN(time.getTime()) ? String(timeMs / 1_000) : time.toISOString()
 }

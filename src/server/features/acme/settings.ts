@@ -4,7 +4,7 @@ import { duration, integer } from '#io/config/schema/number-fields.ts'
 import { list, section, type ConfigOf, type Diagnostic } from '#io/config/schema/section.ts'
 import { address, choice, secret, text, url } from '#io/config/schema/text-fields.ts'
 import { checkCaFile } from '#io/net/tls/settings.ts'
-import { normalizeHost } from '#std/host-name.ts'
+import { normalizeHost, validateDomain } from '#std/host-name.ts'
 import type { Delegation } from './name-server/challenge-zones.ts'
 import { errorCode } from '#std/errors.ts'
 
@@ -59,12 +59,8 @@ const rfc2136Section = section(
  * Matches a domain of letters, digits and hyphens that stays within 253 characters once
  * `_acme-challenge.` is prepended.
  */
-const DOMAIN = /^(?=.{1,237}$)([a-z\d-]{1,63}\.)+(?!\d+$)[a-z\d-]{1,63}$/
-
-function validateDomain(name: string): string | undefined {
-  return DOMAIN.test(normalizeHost(name)) && !name.includes(':')
-    ? undefined
-    : `${name} is not a valid domain; expected a name such as piko.example.com`
+function checkDnsDomain(name: string): string | undefined {
+  return validateDomain(name.toLowerCase().replace(/\.$/, ''), { needsCertificate: true })
 }
 
 const dnsSection = section(
@@ -78,7 +74,7 @@ const dnsSection = section(
     domains: list({
       ifEmpty: 'harmless',
       reload: true,
-      of: text({ ifEmpty: 'harmless', check: validateDomain, help: 'A domain.' }),
+      of: text({ ifEmpty: 'harmless', check: checkDnsDomain, help: 'A domain.' }),
       help:
         'Domains whose dns-01 challenges the built-in name server answers. Requires ' +
         'bind_addr. If proxy.public_url has a wildcard, the default is the domain after the ' +
@@ -88,7 +84,7 @@ const dnsSection = section(
     nameServer: text({
       ifEmpty: 'harmless',
       reload: true,
-      check: (name) => (name === '' ? undefined : validateDomain(name)),
+      check: (name) => (name === '' ? undefined : checkDnsDomain(name)),
       help:
         'Host name of the built-in name server, as used in your NS records. It must not be a ' +
         'CNAME. Requires bind_addr. If proxy.public_url has a wildcard, the default is the ' +
@@ -272,7 +268,8 @@ function hasDnsSolver({ bindAddr, hook, rfc2136 }: AcmeDnsConfig): boolean {
 export function getDelegation({ acme, proxy, sharing }: NodeSettings): Delegation | undefined {
   if (acme.dns.bindAddr === undefined) return undefined
   const host = URL.canParse(proxy.publicUrl) ? normalizeHost(new URL(proxy.publicUrl).hostname) : ''
-  const defaultDomains = host.startsWith('*.') && DOMAIN.test(host.slice(2)) ? [host.slice(2)] : []
+  const defaultDomains =
+    host.startsWith('*.') && checkDnsDomain(host.slice(2)) === undefined ? [host.slice(2)] : []
   if (sharing.domain !== '') defaultDomains.push(sharing.domain)
   const domains = acme.dns.domains.length > 0 ? acme.dns.domains.map(normalizeHost) : defaultDomains
   const [firstDomain] = [...defaultDomains, ...domains]

@@ -1,7 +1,7 @@
 import { flag } from '#io/config/schema/number-fields.ts'
 import { section } from '#io/config/schema/section.ts'
 import { text } from '#io/config/schema/text-fields.ts'
-import { isHostOrWildcard } from '#std/host-name.ts'
+import { validateDomain } from '#std/host-name.ts'
 
 export const sharingSection = section(
   {
@@ -14,7 +14,7 @@ export const sharingSection = section(
     }),
     domain: text({
       ifEmpty: 'deliberate',
-      check: validateDomain,
+      check: (domain) => (domain === '' ? undefined : validateDomain(domain)),
       help:
         'Separate registered domain for shares, such as example-shares.com, which keeps them ' +
         'away from the cookies of other endpoints. Shares are then served only at its ' +
@@ -30,9 +30,3 @@ export const sharingSection = section(
   },
   { help: 'Personal endpoints for developers.' },
 )
-
-function validateDomain(domain: string): string | undefined {
-  const isDnsName = isHostOrWildcard(`*.${domain}`) && !/(^|\.)\d+$/.test(domain)
-  if (domain === '' || isDnsName) return undefined
-  return 'domain must be a lowercase DNS name such as example.net, without https://, * or a port'
-}

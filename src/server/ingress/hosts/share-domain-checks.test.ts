@@ -17,9 +17,9 @@ function getWarnings(domain, proxy = {}) {
 }
 
 test.each([
-  ['https://shares.test', {}, 'lowercase DNS name'],
-  ['*.shares.test', {}, 'lowercase DNS name'],
-  ['10.0.0.1', {}, 'lowercase DNS name'],
+  ['https://shares.test', {}, 'must be a DNS name'],
+  ['*.shares.test', {}, 'must be a DNS name'],
+  ['10.0.0.1', {}, 'must be a DNS name'],
   ['piko.example.co.uk', {}, 'but proxy.public_url has'],
   ['shares.test', { public_url: undefined }, 'requires proxy.public_url'],
   ['shares.test', { hosts: [{ host: 'a.shares.test', endpoint: 'a' }] }, 'but proxy.hosts has'],

@@ -1,6 +1,7 @@
 import { getTenantDomains } from '#io/auth/settings.ts'
 import type { Diagnostic } from '#io/config/schema/section.ts'
-import { getRegisteredDomain, isWithinDomain, normalizeHost } from '#std/host-name.ts'
+import { getRegisteredDomain } from '#io/net/registered-domain.ts'
+import { isWithinDomain, normalizeHost } from '#std/host-name.ts'
 import type { HostRule } from './host-settings.ts'
 import { isReservedName } from '#std/reserved-name.ts'
 
@@ -37,10 +38,7 @@ export function* validateShareDomain(settings: DomainSettings): Generator<Diagno
   }
 }
 
-/**
- * Returns a warning if the share domain has cookies in common with another host. This is not an
- * error, because the registered domain is only an estimate.
- */
+/** Returns a warning if the share domain has cookies in common with another host. */
 export function getSameSiteWarning(settings: DomainSettings): string | undefined {
   const { domain } = settings.sharing
   if (domain === '') return undefined

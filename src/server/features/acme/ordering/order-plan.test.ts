@@ -12,7 +12,6 @@ import { canPublishTxt } from '../settings.ts'
 import { OrderPlan } from './order-plan.ts'
 import { getOrderDueAtMs, computeStatus, WEEK_MS } from './schedule.ts'
 import { FAILING_NAMES_MAX } from './weekly-budget.ts'
-import { getRegisteredDomain } from '#std/host-name.ts'
 
 const directory = 'https://localhost/dir'
 const NOW_MS = 1_000 * DAY_MS
@@ -339,11 +338,6 @@ test.each([
   },
 )
 
-test('getRegisteredDomain: recognizes common two-label public suffixes', () => {
-  const found = ['a.b.example.com', '*.piko.example.co.uk', 'a.co.com'].map(getRegisteredDomain)
-  expect(found).toEqual(['example.com', 'example.co.uk', 'co.com'])
-})
-
 test.each([
   ['in the last third of its lifetime without ARI', {}, 60],
   ['when ARI suggests', { renewMs: NOW_MS + 10 * DAY_MS }, 10],
@@ -388,11 +382,8 @@ test.each([
   [[...FLAGS, '--acme.challenges=dns-01'], 'dns-01 challenge requires dns.bind_addr'],
   [[...FLAGS, '--acme.dns.bind-addr=:53', '--acme.dns.hook=/bin/true'], '"bind_addr" cannot be'],
   [[...FLAGS, '--acme.dns.bind-addr=:8000'], 'cannot both listen on port 8000'],
-  [[...FLAGS, '--acme.dns.bind-addr=:53', '--acme.dns.domains=*.a.test'], 'is not a valid domain'],
-  [
-    [...FLAGS, '--acme.dns.bind-addr=:53', '--acme.dns.name-server=10.0.0.1'],
-    'is not a valid domain',
-  ],
+  [[...FLAGS, '--acme.dns.bind-addr=:53', '--acme.dns.domains=*.a.test'], 'must be a DNS name'],
+  [[...FLAGS, '--acme.dns.bind-addr=:53', '--acme.dns.name-server=10.0.0.1'], 'must be a DNS name'],
   [[...FLAGS, '--acme.dns.domains=a.test'], 'require "bind_addr"'],
   [['--acme.dns.bind-addr=:53'], 'requires acme.dns.domains'],
   [[...FLAGS, '--acme.external-account.key-id=a'], '"hmac_key" is required'],

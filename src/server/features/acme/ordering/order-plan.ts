@@ -14,7 +14,7 @@ import {
   type PortName,
 } from './wanted-names.ts'
 import { WeeklyBudget, type Deferral } from './weekly-budget.ts'
-import { getRegisteredDomain } from '#std/host-name.ts'
+import { getRegisteredDomain } from '#io/net/registered-domain.ts'
 
 /**
  * How many times a host name's first order may fail before a problem is reported. This gives every

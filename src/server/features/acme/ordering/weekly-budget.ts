@@ -1,7 +1,7 @@
 import { NAMES_MAX, type OrderProgress } from '../records.ts'
 import { WEEK_MS } from './schedule.ts'
 import type { WantedName } from './wanted-names.ts'
-import { getRegisteredDomain } from '#std/host-name.ts'
+import { getRegisteredDomain } from '#io/net/registered-domain.ts'
 
 /**
  * Endpoints may use 90 % of the cluster's limit on certificate host names. The rest is reserved for

@@ -1,3 +1,4 @@
+import { compareVersions } from '#io/release/version-order.ts'
 import { compareNaturally } from '#std/natural-order.ts'
 import {
   COHORTS_MAX,
@@ -67,7 +68,7 @@ export async function countVersions(
     total += 1
   })
   const versions = takeLargest(counts.values()).sort(
-    (a, b) => compareNaturally(b.version, a.version) || compareNaturally(a.group, b.group),
+    (a, b) => compareVersions(b.version, a.version) || compareNaturally(a.group, b.group),
   )
   return { versions, total }
 }

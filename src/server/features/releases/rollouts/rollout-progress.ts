@@ -1,4 +1,4 @@
-import { isNewerVersion } from '#io/release/is-newer-version.ts'
+import { compareVersions, isNewerVersion } from '#io/release/version-order.ts'
 import { isSelected } from '#core/protocol/updates.ts'
 import { compareNaturally } from '#std/natural-order.ts'
 import type { UpdateCohort } from '../../update-reports.ts'
@@ -46,7 +46,7 @@ export function countVersions(
     const sum = counts.get(version) ?? { online: 0, offline: 0 }
     counts.set(version, { version, online: sum.online + online, offline: sum.offline + offline })
   }
-  return [...counts.values()].toSorted((a, b) => compareNaturally(b.version, a.version))
+  return [...counts.values()].toSorted((a, b) => compareVersions(b.version, a.version))
 }
 
 /** Counts the devices that pin each key. */
