@@ -175,8 +175,6 @@ async function runForward<Root extends Section>(
 ): Promise<number> {
   const { runProgram } = await import('../run-program.ts')
   const { Forward } = await import('#forward/forward.ts')
-  const { shrinkIdleHeap } = await import('#forward/shrink-idle-heap.ts')
-  void shrinkIdleHeap()
   return runProgram({
     ...options,
     create: async (config, logger) => new Forward(config, logger, login),
