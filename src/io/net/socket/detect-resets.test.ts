@@ -1,6 +1,6 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { connect } from 'node:net'
+import { connect, createServer } from 'node:net'
 import { createInterface } from 'node:readline'
 import { connect as connectTls } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
@@ -84,6 +84,46 @@ test.each([
     if (state === 'closing') socket.end()
     await once(peer, 'exit')
     socket.resume()
+    expect([await outcome, received]).toEqual([expected, 'data'])
+  },
+)
+
+// The first row shows that this Node needs the workaround. If it fails, libuv has been fixed.
+test.each([
+  ['without', 'end'],
+  ['with', 'ECONNRESET'],
+])(
+  'a socket %s detectResets that resumes in the same poll as a reset gives the data and %s',
+  async (mode, expected) => {
+    const peer = spawn('python3', ['-c', PEER, 'nothing'])
+    onTestFinished(() => void peer.kill('SIGKILL'))
+    const lines = createInterface(peer.stdout)[Symbol.asyncIterator]()
+    const port = Number((await lines.next()).value)
+    let received = ''
+    // With `onread`, pausing stops libuv's reads at once, as a full buffer does otherwise.
+    const onread = {
+      buffer: Buffer.alloc(16),
+      callback: (length, buffer) => void (received += buffer.toString('utf8', 0, length)),
+    }
+    const socket = connect({ host: '127.0.0.1', port, allowHalfOpen: true, onread })
+    const server = createServer((trigger) => {
+      socket.resume()
+      trigger.destroy()
+    })
+    onTestFinished(() => void (socket.destroy(), server.close()))
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    await Promise.all([socket.connecting && once(socket, 'connect'), lines.next()])
+    if (mode === 'with') detectResets(socket)
+    const outcome = new Promise((resolve) => {
+      socket.on('end', () => resolve('end')).on('error', ({ code }) => resolve(code))
+    })
+    // The peer never reads, so libuv polls this socket only for writing.
+    socket.pause().write(Buffer.alloc(32 * 1024 * 1024))
+    for (let i = 0; i < 2; i++) await new Promise(setImmediate)
+    // The next poll reports this connection first, and then the reset.
+    const dial = `import socket; socket.create_connection(('127.0.0.1', ${server.address().port}))`
+    spawnSync('python3', ['-c', dial])
+    runPeerToExit(peer)
     expect([await outcome, received]).toEqual([expected, 'data'])
   },
 )

@@ -7,8 +7,9 @@ import { errorCode, toError } from '#std/errors.ts'
 /*
  * If data and a TCP reset are both waiting when libuv polls a socket, libuv reads the data and then
  * reports EOF without reading again (`uv__stream_io` takes POLLHUP after a short read for EOF).
- * Node then emits 'end', and an aborted transfer looks complete. libuv 1.46 (Node 20) does this,
- * and libuv 1.52 no longer does.
+ * Node then emits 'end', and an aborted transfer looks complete. Every supported Node needs this
+ * module. Before libuv 1.52, any socket is affected. Since then, a socket still is if it has a
+ * pending write and resumes reading between the poll and its callback.
  *
  * This module makes the read that libuv skipped. The kernel returns 0 if the peer sent FIN, even if
  * a reset followed, and the socket's error otherwise. Node has no public API for that read. An

@@ -1,5 +1,8 @@
 import { Socket } from 'node:net'
 
+/** Node 22 and later do not have the slow path that `primeSocketConstructor` avoids. */
+export const NEEDS_PRIMING = Number.parseInt(process.versions.node) < 22
+
 /** Enough calls for V8 to start collecting type feedback, and then to give up on it. */
 const SHAPE_COUNT = 32
 
@@ -10,5 +13,6 @@ const SHAPE_COUNT = 32
  * Once it has seen many shapes, V8 uses a generic copy whose hidden classes are shared.
  */
 export function primeSocketConstructor(): void {
+  if (!NEEDS_PRIMING) return
   for (let i = 0; i < SHAPE_COUNT; i++) new Socket({ [`shape${i}`]: true }).destroy()
 }
