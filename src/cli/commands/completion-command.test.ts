@@ -1,4 +1,4 @@
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -61,15 +61,13 @@ test.each([
   )
 })
 
-test.each(['bash', 'zsh', 'fish'] as const)(
-  'the %s script has valid syntax, if that shell is installed',
-  (shell) => {
-    const file = join(folder, `piko.${shell}`)
-    writeFileSync(file, buildCompletionScript(shell, COMMANDS))
-    const parse = `! command -v ${shell} >/dev/null || ${shell} -n ${file}`
-    expect(() => execFileSync('sh', ['-c', parse])).not.toThrow()
-  },
-)
+test.for(['bash', 'zsh', 'fish'] as const)('the %s script has valid syntax', (shell, { skip }) => {
+  skip(spawnSync(shell, ['--version']).error !== undefined, `${shell} is not installed`)
+  const file = join(folder, `piko.${shell}`)
+  writeFileSync(file, buildCompletionScript(shell, COMMANDS))
+  const { status, stderr } = spawnSync(shell, ['-n', file], { encoding: 'utf8' })
+  expect({ status, stderr }).toMatchObject({ status: 0 })
+})
 
 test.each(['zsh', 'fish'] as const)('the %s script contains every command and flag', (shell) => {
   const text = buildCompletionScript(shell, COMMANDS)

@@ -18,6 +18,9 @@ test('lines are written whole and in order, and close() waits until they are flu
 })
 
 test('closing a writer with no buffered lines resolves immediately', async () => {
+  // The stall timeout cannot end the wait.
+  vi.useFakeTimers({ toFake: ['setTimeout'] })
+  onTestFinished(() => void vi.useRealTimers())
   await expect(new FdWriter(2).close()).resolves.toBeUndefined()
 })
 

@@ -117,7 +117,7 @@ test('TunnelSet: drain completes when the last tunnel closes', async () => {
     isDone = true
   })
   world.remove(first)
-  await Promise.resolve()
+  await vi.advanceTimersByTimeAsync(0)
   expect(isDone).toBe(false)
   world.remove(second)
   await drained

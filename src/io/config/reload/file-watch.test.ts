@@ -12,12 +12,15 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { FileWatch } from './file-watch.ts'
 
+/** Linux reports every change, so polling must not make up for a missed event there. */
+const POLL_MS = process.platform === 'linux' ? 3_600_000 : 100
+
 /** Creates a directory and a FileWatch whose next change can be awaited. */
-function watched(names: readonly string[], prepare: (folder: string) => void) {
+function watched(names: readonly string[], prepare: (folder: string) => void, pollMs = POLL_MS) {
   const folder = mkdtempSync(join(tmpdir(), 'piko-watch-'))
   prepare(folder)
   let tell: (paths: readonly string[]) => void = () => {}
-  const watch = new FileWatch((paths) => tell(paths))
+  const watch = new FileWatch((paths) => tell(paths), pollMs)
   watch.watch(names.map((name) => join(folder, name)))
   onTestFinished(() => {
     watch.close()
@@ -79,8 +82,10 @@ test('changes to unwatched files in the same directory are ignored', async () =>
   expect(await changed).toEqual([join(folder, 'b')])
 })
 
-test('a file in a directory that does not exist yet can be watched', () => {
-  const watch = new FileWatch(() => {})
-  onTestFinished(() => watch.close())
-  expect(() => watch.watch(['/nowhere/at/all/a'])).not.toThrow()
+test('polling detects a file in a directory that did not exist at first', async () => {
+  const { folder, news } = watched(['later/a'], () => {}, 10)
+  const made = news()
+  mkdirSync(join(folder, 'later'))
+  writeFileSync(join(folder, 'later', 'a'), 'one')
+  expect(await made).toEqual([join(folder, 'later', 'a')])
 })

@@ -398,8 +398,13 @@ describe('request body forwarding', () => {
   })
 
   test('HttpExchange: reads the rest of the request body after an early response', async () => {
-    const { client, send } = await exchanged(`${POST}01`)
+    const { client, upstream, send } = await exchanged(POST)
+    upstream.stream.hasRoom = false
+    client.receive('01')
+    await settled()
+    expect(client.isPaused()).toBe(true)
     await send('HTTP/1.1 413 Content Too Large\r\nContent-Length: 0\r\n\r\n')
+    expect(client.isPaused()).toBe(false)
     client.receive('23456789')
     await settled()
     vi.advanceTimersByTime(5_000)

@@ -155,11 +155,12 @@ test('UpgradeExchange: pauses a client that sends too much data before the 101',
 
 test('UpgradeExchange: an upgraded connection has no deadline', async () => {
   const { port, client, send } = asked()
+  expect(port.waitingRequests.size).toBe(1)
   await send(SWITCH)
-  vi.advanceTimersByTime(10 * TIMEOUT_MS)
-  await settled()
-  expect(client.destroyed).toBe(false)
   expect(port.waitingRequests.size).toBe(0)
+  vi.advanceTimersByTime(10 * TIMEOUT_MS)
+  await send('late')
+  expect(client.sent).toMatch(/\r\n\r\nlate$/)
 })
 
 test('UpgradeExchange: sends the request body after the head, and replays the body on a retry to another upstream', () => {
