@@ -32,8 +32,8 @@ pico: piko
 install: bin/piko ## Install the piko command globally, or under PREFIX=<directory>
 	@node --import tsx scripts/install.ts "$(if $(filter command line,$(origin PREFIX)),$(PREFIX))"
 
-check: $(INSTALLED) ## Check formatting, lint rules, import layering and types
-	@$(MAKE) --no-print-directory -j2 run-types run-lint run-layers run-format
+check: $(INSTALLED) ## Check formatting, lint rules, import layering, types and the repository's tidiness
+	@$(MAKE) --no-print-directory -j2 run-types run-lint run-layers run-format run-tidy
 
 test: bin/piko ## Run the unit tests and the main system tests (real nodes and sockets)
 	$(VITEST) --project unit --project system-quick

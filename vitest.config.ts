@@ -71,10 +71,12 @@ export default defineConfig({
     // Use more workers than cores, because system tests mostly wait for child processes.
     maxWorkers: 2 * availableParallelism() + 1,
     projects: [
+      // Run by `make check`.
+      project('repository', ['test/repository/*.test.ts'], QUICK),
       // Run by `make test`.
       project(
         'unit',
-        ['{dashboard,src}/**/*.test.ts', 'test/{contracts,repository}/*.test.ts'],
+        ['{dashboard,src}/**/*.test.ts', 'test/{contracts,tooling}/*.test.ts'],
         QUICK,
       ),
       project('system-quick', QUICK_SYSTEM_TESTS, QUICK),

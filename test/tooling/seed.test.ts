@@ -18,13 +18,13 @@ async function failedRun(pattern: string, seed: string | undefined) {
     'node_modules/vitest/vitest.mjs',
     'run',
     '--project=unit',
-    'test/repository/seed.test.ts',
+    'test/tooling/seed.test.ts',
   ]
   const env = { ...process.env, NO_COLOR: '1', PIKO_SHOW_DRAWN: '1', PIKO_SEED: seed }
   const run = promisify(execFile)(process.execPath, [...args, '-t', pattern], { env })
   const { stdout, stderr } = await run.catch((error) => error)
   return {
-    seed: /PIKO_SEED=(\d+) npx vitest run test\/repository\/seed\.test\.ts/.exec(stdout)?.[1],
+    seed: /PIKO_SEED=(\d+) npx vitest run test\/tooling\/seed\.test\.ts/.exec(stdout)?.[1],
     drawn: /Error: second: (.+)/.exec(stderr)?.[1],
   }
 }
