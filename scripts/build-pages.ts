@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { basename, extname } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { build } from 'esbuild'
-import type { BuiltPages, PageFiles } from '../src/built-pages.ts'
+import type { BuiltPages, PageFiles } from '#io/release/built-pages.ts'
 import type { StaticFile } from '#io/net/http/static-pages.ts'
 
 const CONTENT_TYPES: Readonly<Record<string, string>> = {

@@ -1,7 +1,7 @@
 import { chmodSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { build, type Plugin, transformSync } from 'esbuild'
-import type { BuiltPages } from '../src/built-pages.ts'
+import type { BuiltPages } from '#io/release/built-pages.ts'
 import { VERSION } from '#std/version.ts'
 import { getBuildCommit } from './build-commit.ts'
 import { buildPages } from './build-pages.ts'

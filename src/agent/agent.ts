@@ -24,7 +24,7 @@ import { YoungGenerationGc } from '#io/net/loop/young-generation-gc.ts'
 import type { StopOptions } from '#io/net/loop/serving-drain.ts'
 import { CodedError, describeError } from '#std/errors.ts'
 import { assert } from '#std/assert.ts'
-import { builtPages } from '../built-pages.ts'
+import { builtPages } from '#io/release/built-pages.ts'
 import {
   formatHostPort,
   type HostPort,

@@ -1,4 +1,4 @@
-import { formatVersion } from '../../build-info.ts'
+import { formatVersion } from '#io/release/build-info.ts'
 import type { Command, CommandContext } from '#io/command/command.ts'
 import { ExitCode } from '#io/command/exit-code.ts'
 

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process'
 import { basename, join } from 'node:path'
-import { formatVersion } from '../../build-info.ts'
+import { formatVersion } from '#io/release/build-info.ts'
 import { getSlots, type Installation } from './installation.ts'
 import type { Machine } from './machine.ts'
 import type { Service } from './service-plan.ts'

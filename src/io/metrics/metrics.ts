@@ -1,7 +1,7 @@
 import { performance } from 'node:perf_hooks'
 import { getHeapStatistics } from 'node:v8'
 import { collectDefaultMetrics, type Metric, register, Registry } from 'prom-client'
-import { buildInfo } from '../../build-info.ts'
+import { buildInfo } from '../release/build-info.ts'
 import { Counter } from './counter.ts'
 import { replaceDelayGauges } from './event-loop-delay.ts'
 import { Family } from './family.ts'

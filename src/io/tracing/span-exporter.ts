@@ -1,4 +1,4 @@
-import { buildInfo } from '../../build-info.ts'
+import { buildInfo } from '../release/build-info.ts'
 import type { Logger } from '../log/logger.ts'
 import type { Counter } from '../metrics/counter.ts'
 import type { Family } from '../metrics/family.ts'

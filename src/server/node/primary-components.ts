@@ -1,4 +1,4 @@
-import { builtPages } from '../../built-pages.ts'
+import { builtPages } from '#io/release/built-pages.ts'
 import type { ValueSources } from '#io/config/schema/setting-values.ts'
 import type { Logger } from '#io/log/logger.ts'
 import { TcpTransport } from '#io/mux/tcp-transport.ts'

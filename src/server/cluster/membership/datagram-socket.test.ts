@@ -1,7 +1,7 @@
 import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { afterEach, expect, test } from 'vitest'
-import { freePorts } from '../../../../benchmarks/free-ports.ts'
+import { freePorts } from '#benchmarks/free-ports.ts'
 import { DatagramRateLimiter, DatagramSocket } from './datagram-socket.ts'
 
 const sockets: Socket[] = []

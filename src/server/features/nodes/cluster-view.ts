@@ -1,6 +1,6 @@
 import { performance } from 'node:perf_hooks'
 import { getHeapStatistics } from 'node:v8'
-import { buildInfo } from '../../../build-info.ts'
+import { buildInfo } from '#io/release/build-info.ts'
 import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
 import type { ClusterNode } from '#core/routing-table/node.ts'
 import { VERSION } from '#std/version.ts'

@@ -3,7 +3,7 @@ import { createReadStream } from 'node:fs'
 import { readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isSea } from 'node:sea'
-import { getBundleSource } from '../../../../build-info.ts'
+import { getBundleSource } from '#io/release/build-info.ts'
 import { VERSION } from '#std/version.ts'
 import { CHECKSUMS_FILE, parseChecksums } from './settings.ts'
 

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs'
-import type { StaticFile } from '#io/net/http/static-pages.ts'
+import type { StaticFile } from '../net/http/static-pages.ts'
 
 /**
  * The files of a web UI, keyed by file name, as produced by scripts/build-pages.ts. `index.html` is
@@ -28,7 +28,7 @@ export function builtPages(): BuiltPages {
 /** Reads the UI files that the build writes to `dist`. Used when running from source. */
 function readPagesFromDist(): BuiltPages {
   try {
-    const path = new URL('../dist/pages.json', import.meta.url)
+    const path = new URL('../../../dist/pages.json', import.meta.url)
     return JSON.parse(readFileSync(path, 'utf8')) as BuiltPages
   } catch {
     return { dashboard: {}, agent: {} }
