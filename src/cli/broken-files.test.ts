@@ -296,7 +296,7 @@ piko.yaml:1:17: admin: tls: missing cert: "client_cas" requires "cert"
 ## server: an invalid CIDR range
 proxy: { trusted_proxies: [10.0.0.0/99] }
 =>
-piko.yaml:1:28: proxy: not an address or a network
+piko.yaml:1:28: proxy: an item is not an IP address or CIDR range
     1 | proxy: { trusted_proxies: [10.0.0.0/99] }
       |                            ^^^^^^^^^^^
   allowed: a string
@@ -636,7 +636,7 @@ piko.yaml:1:25: upstream: tenants[0]: missing tenant id
 ## server: a tenant with an empty auth section
 upstream: { tenants: [{ auth: {}, id: acme }] }
 =>
-piko.yaml:1:25: upstream: tenants[0]: tenant auth disabled
+piko.yaml:1:25: upstream: tenants[0]: auth needs a key, a JWKS or an issuer, or must be omitted
     1 | upstream: { tenants: [{ auth: …
       |                         ^^^^
 

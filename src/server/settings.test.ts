@@ -16,7 +16,7 @@ test('proxy.trusted_proxies: accepts IP addresses and CIDR ranges', () => {
 test.each(['10.0.0.0/33', 'lb.example', '10.0.0.0/8,x'])(
   'proxy.trusted_proxies: rejects "%s"',
   (text) => {
-    expect(() => trusting(text)).toThrow('not an address or a network')
+    expect(() => trusting(text)).toThrow('not an IP address or CIDR range')
   },
 )
 

@@ -179,7 +179,7 @@ test('an invalid stored access rule is shown as a problem, and the Access page g
   const { page } = await openDashboard(dashboardOf(node.addresses.admin))
   await page.getByText('Access rule old is invalid and denies all requests.').click()
   const part = page.getByRole('row', { name: 'Invalid' })
-  expect(await part.innerText()).toMatch(/old[^]*endpoint is no list/)
+  expect(await part.innerText()).toMatch(/old[^]*endpoint must not be a list/)
 })
 
 test('the Revoke button is only shown for certificates that have not expired', async () => {

@@ -220,7 +220,7 @@ describe('empty values in the server config file', () => {
     expect(read(serverConfig, { yaml: rule(printed) })).toEqual({ config })
     for (const accident of ['', '["${UNSET}"]', '[""]']) {
       const yaml = rule(printed.replace('networks: []', `networks: ${accident}`))
-      expect(read(serverConfig, { yaml }).refused).toMatch(/empty|not an address/)
+      expect(read(serverConfig, { yaml }).refused).toMatch(/empty|not an IP address/)
     }
   })
 })

@@ -1,3 +1,4 @@
+import type { ErrorWording } from '#std/error-wording.ts'
 import { isObject } from '#std/shape.ts'
 import type { ApiErrorCode } from './api-error-codes.ts'
 
@@ -31,8 +32,8 @@ export interface ServerError {
 /**
  * Maps `error` strings to codes. This is the only place that may inspect the text of a Piko error.
  * It serves the responses that have no `code`: those of the proxy and upstream ports, of the Go
- * Piko, and of the admin API up to 0.5.0. A node also uses it to reword the text of its shared
- * validators. The first match wins. `replacement` rewrites the match.
+ * Piko, of the admin API up to 0.5.0, and of RPCs up to 0.6.0. A node never looks up its own text.
+ * The first match wins. `replacement` rewrites the match.
  */
 const ERROR_STRINGS: readonly (readonly [RegExp, ServerErrorCode, replacement?: string])[] = [
   // Authentication, on every port.
@@ -58,7 +59,7 @@ const ERROR_STRINGS: readonly (readonly [RegExp, ServerErrorCode, replacement?: 
   [/^an operator has removed the agent$/, 'agent-removed'],
   [/\bthis key pair is enrolled as (?<subject>[a-z\d-]+)/, 'enrolled-under-other-name'],
 
-  // The admin API of older nodes, and the errors of RPCs.
+  // The admin API and the RPCs of older nodes. Add nothing here: new errors carry their message.
   [/^admin scope required: .* must be write$/, 'insufficient-scope', '$&; this token is read-only'],
   [/^no operation .*/s, 'unknown-operation', 'the node is too old for this command'],
   [/^this path has .* only; .*/, 'method-not-allowed', 'the node is too old for this command'],
@@ -91,26 +92,7 @@ const ERROR_STRINGS: readonly (readonly [RegExp, ServerErrorCode, replacement?: 
     'reaches only $1 of the $2 voters$3"piko cluster members"',
   ],
   [/"piko status members"/, 'no-quorum', '"piko cluster members"'],
-
-  // Validators that the API shares with the config file or with enrollment, and that return text.
   [/needs networks or public$/, 'conflict', 'needs --networks or --public'],
-  [
-    /^the rule asks for claims, .*/,
-    'conflict',
-    "the endpoint's access rule requires token claims, which clients of a TCP port cannot send",
-  ],
-  [
-    /^the rule names callers to a web server, .*/,
-    'conflict',
-    "the endpoint's access rule passes the caller's identity in HTTP headers, which clients of a " +
-      'TCP port could forge; connect a TCP or TLS agent to the endpoint first',
-  ],
-  [
-    /^the endpoint is a network; .*/,
-    'conflict',
-    'the endpoint is a network agent; create a service for the target with "piko service ' +
-      'create", and open a port for that service',
-  ],
   [
     /^(\S+) overlaps the endpoints of another agent$/,
     'conflict',
@@ -132,7 +114,6 @@ const ERROR_STRINGS: readonly (readonly [RegExp, ServerErrorCode, replacement?: 
     'invalid-request',
     '"endpoint" must be an endpoint ID, such as wiki, not a URL; a path belongs in "path"',
   ],
-  [/^the rule of the endpoint /, 'conflict', "the endpoint's access rule "],
   [/^tenant matches nothing: /, 'invalid-request', '"tenant" is not a valid tenant ID; '],
   [/not an address or a network/, 'invalid-request', 'an item is not an IP address or CIDR range'],
   [/^allow: (\w+) needs (\w+)$/, 'invalid-request', 'a rule that allows "$1" must also set "$2"'],
@@ -160,6 +141,12 @@ export function identifyError(error: string): ServerError {
     return { code, message, subject: match.groups?.['subject'] }
   }
   return { code: undefined, message: error }
+}
+
+/** Reads the error in an RPC response. Only nodes up to 0.6.0 send no `message`. */
+export function readRpcError(sentError: unknown, message: unknown): ErrorWording {
+  const error = String(sentError)
+  return { error, message: typeof message === 'string' ? message : identifyError(error).message }
 }
 
 /** Reads the parsed JSON body of an error response. Returns undefined if it is not Piko's. */

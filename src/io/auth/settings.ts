@@ -148,6 +148,11 @@ const limitsSection = section({
   }),
 })
 
+const EMPTY_TENANT_AUTH = {
+  message: 'auth needs a key, a JWKS or an issuer, or must be omitted',
+  error: 'tenant auth disabled',
+}
+
 /** The settings of one tenant. */
 export const tenantSection = section(
   {
@@ -183,8 +188,7 @@ export const tenantSection = section(
     *check({ id, auth }, isPresent) {
       if (id === '') yield { at: 'id', text: 'missing tenant id' }
       // A key that came from an unset variable must not yield a tenant without keys.
-      if (isPresent('auth') && !isAuthEnabled(auth))
-        yield { at: 'auth', text: 'tenant auth disabled' }
+      if (isPresent('auth') && !isAuthEnabled(auth)) yield { at: 'auth', text: EMPTY_TENANT_AUTH }
     },
   },
 )

@@ -113,7 +113,7 @@ test('an invalid stored access rule denies all requests to its endpoints, and is
   await api.get('importRecords', restore)
   await expect.poll(status).toBe(403)
   expect(await invalid()).toMatchObject([
-    { name: 'old', admits: 'nobody', invalid: expect.stringContaining('no list') },
+    { name: 'old', admits: 'nobody', invalid: expect.stringContaining('not be a list') },
   ])
   const listed = await runPiko(`status access --output table ${atNode(node)}`)
   expect(listed.stdout).toContain('because the rule is invalid')

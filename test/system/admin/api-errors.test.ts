@@ -13,8 +13,8 @@ const tokens = {
   foreign: await signToken(makeSigningKey('RS256')),
 }
 
-async function startNode() {
-  const node = await startServer([`--admin.auth.hmac-secret-key=${key.verifier}`])
+async function startNode(flags = []) {
+  const node = await startServer([`--admin.auth.hmac-secret-key=${key.verifier}`, ...flags])
   const url = `http://127.0.0.1:${node.addresses.admin.port}`
   const send = async (token, requestLine, body) => {
     const [method, path] = requestLine.split(' ')
@@ -91,6 +91,85 @@ test('API errors have a code and a message, and keep their released error string
     const response = await send(token, requestLine.replace(' ', ' /api/v1'), body)
     expect(await response.json()).toEqual({ error, code, message: expect.any(String) })
     expect(response.status).toBe(API_ERROR_CODES[code][0])
+  }
+})
+
+const rule = (settings) => ['PUT /access/rules/r', { endpoint: 'a', allow: [], ...settings }]
+const service = (settings) => [
+  'POST /services',
+  { id: 's', via: 'n', target: 'db:1', protocol: 'tcp', ...settings },
+]
+const LIST_HINT = 'write one rule for each, or a pattern with *'
+
+/** Each row has a request, the `error` of 0.6.0, and a part of the message. */
+const REWORDED_ERRORS = [
+  [
+    rule({ endpoint: 'a,b' }),
+    `endpoint is no list: ${LIST_HINT}, which also matches a comma in an id`,
+    'endpoint must not be a list',
+  ],
+  [
+    rule({ endpoint: 'https://a' }),
+    'endpoint is a URL: write the id of the endpoint, such as wiki, and put a path in path',
+    'not a URL',
+  ],
+  [rule({ tenant: 'a,b' }), `tenant is no list: ${LIST_HINT}`, 'tenant must not be a list'],
+  [
+    rule({ tenant: 'a b' }),
+    'tenant matches nothing: write an id (up to 64 of A-Z a-z 0-9 . _ -), or a pattern with *',
+    'not a valid tenant ID',
+  ],
+  [
+    rule({ networks: ['x'], rate: 'x' }),
+    'networks: not an address or a network; rate is not a rate',
+    'networks: an item is not an IP address or CIDR range; rate',
+  ],
+  [
+    rule({ allow: ['basic', 'forward'] }),
+    'allow: basic needs users_file; allow: forward needs forward_url',
+    'a rule that allows "forward" must also set "forward_url"',
+  ],
+  [['POST /tenants', { id: 't', auth: {} }], 'tenant auth disabled', 'auth needs a key'],
+  [service({ host: 'a' }), 'host is for the protocols http and https', 'can be set only with'],
+  [
+    service({ server_name: 'a' }),
+    'server_name, root_cas and insecure_skip_verify are for the protocol https',
+    'can be set only with',
+  ],
+  [
+    ['GET /access/explain?url=/'],
+    'the url names no endpoint; give the endpoint, too',
+    'also pass "endpoint"',
+  ],
+  [['POST /nodes/local/drain', {}], 'no other node can take its tunnels', 'cannot be drained'],
+  [
+    ['POST /endpoints/a/ports', {}],
+    '"a" gets no port: the endpoint needs a token, so the port needs networks or public',
+    '--networks or --public',
+  ],
+  [
+    ['POST /endpoints/closed/ports', { public: true }],
+    '"closed" gets no port: the rule of the endpoint admits nobody',
+    'access rule admits nobody',
+  ],
+  [
+    ['POST /endpoints/claims/ports', { public: true }],
+    '"claims" gets no port: the rule asks for claims, which no client of a port has',
+    'requires token claims',
+  ],
+]
+
+test('a reworded error keeps its released error string', async () => {
+  const { send } = await startNode([`--proxy.auth.hmac-secret-key=${key.verifier}`])
+  const putRule = async (body) => send('write', `PUT /api/v1/access/rules/${body.endpoint}`, body)
+  await putRule({ endpoint: 'closed', allow: [] })
+  await putRule({ endpoint: 'claims', allow: ['token'], claims: { groups: ['ops'] } })
+  for (const [[requestLine, body], error, message] of REWORDED_ERRORS) {
+    const response = await send('write', requestLine.replace(' ', ' /api/v1'), body)
+    expect(await response.json()).toMatchObject({
+      error,
+      message: expect.stringContaining(message),
+    })
   }
 })
 

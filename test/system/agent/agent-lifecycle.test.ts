@@ -299,7 +299,10 @@ test('a re-imaged device cannot be approved while the old device is back online'
   expect(() => readFileSync(join(stateDir, 'agent.receipt'))).toThrow('ENOENT')
   expect(await api.get('getAgent', PUMP)).toMatchObject({ state: 'pending' })
   await listenOn('pump-1', { url, token })
-  expect((await api.call('approveAgent', PUMP)).body.error).toMatch('is online')
+  expect((await api.call('approveAgent', PUMP)).body).toMatchObject({
+    error: 'pump-1 is online with another key pair',
+    message: expect.stringContaining('another device is online'),
+  })
   expect(await api.get('getAgent', PUMP)).toMatchObject({ state: 'online' })
 })
 
@@ -321,7 +324,10 @@ test('an agent whose record the cluster has lost reserves no name or endpoint un
   query.key_fingerprint = /[\da-f]{32}/.exec(await askOnce(node, 'acme-0', '', stateDir))[0]
 
   await enrollAt(node.url, 'acme', await makeJoinKey(node, { names: 'acme' }))()
-  expect((await api.call('approveAgent', { params, query })).body.error).toMatch('acme overlaps')
+  expect((await api.call('approveAgent', { params, query })).body).toMatchObject({
+    error: 'acme overlaps the endpoints of another agent',
+    message: expect.stringContaining('the endpoint pattern "acme"'),
+  })
   await api.get('clearAgent', { params: { name: 'acme' } })
   await api.get('approveAgent', { params, query })
   await listenOn('acme', { url: node.url, token: enrollAt(node.url, '', '', stateDir) })

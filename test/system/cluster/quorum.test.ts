@@ -48,6 +48,13 @@ test('a restarted node without quorum can renew tokens and remove agents, but ca
     stderr: expect.stringContaining('cannot reach a quorum'),
   })
   await expect(enrollAt(node.url, 'pump-2', joinKey)()).rejects.toMatchObject(NO_MAJORITY)
+  const change = { ...PUMP, body: { labels: { site: 'a' } } }
+  expect((await node.api.call('changeAgent', change)).body).toMatchObject({
+    error:
+      'the node reaches 1 of the 2 nodes that count, which is no majority (absent: n1); ' +
+      'ask another node, or see "piko status members"',
+    message: expect.stringMatching(/only 1 of the 2 voters .*"piko cluster members"/),
+  })
   expect(await outcomeOf(enrollAt(node.url, 'pump-1', '', agentDir))).toBe('enrolled')
   expect(await node.api.get('removeAgent', PUMP)).toMatchObject({ missing_nodes: [{ id: 'n1' }] })
   expect(await node.api.call('clearAgent', PUMP)).toMatchObject({ status: 503 })

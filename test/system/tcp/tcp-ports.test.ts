@@ -239,7 +239,9 @@ test('allowlisted clients of a TCP port reach a token-protected endpoint without
   const forger = web.dial(port)
   forger.send('GET / HTTP/1.1\r\nHost: a\r\nX-Forwarded-User: root\r\n\r\n')
   expect(await forger.ending()).toBe('reset')
-  expect(await web.refusal()).toMatch(/names callers/)
+  expect(await web.refusal()).toMatch(
+    'the rule names callers to a web server, so a port leads only to a connected TCP or TLS agent',
+  )
   expect(service.accepted).toBe(0)
 })
 
@@ -320,7 +322,9 @@ test('a TCP port can forward to a network service, but not to a whole agent netw
   onTestFinished(async () => service.close())
   await startNetworkAgent(piko.node.addresses.upstream, ['127.0.0.1:*'])
   expect(await isRefused(piko.dial(port))).toBe(true)
-  expect(await piko.refusal()).toMatch(/is a network/)
+  expect(await piko.refusal()).toMatch(
+    /: the endpoint is a network; make a network service of the target, and use that$/,
+  )
   const target = { via: ENDPOINT, target: `127.0.0.1:${service.port}`, protocol: 'tcp' }
   await piko.api.get('createService', { body: { id: 'db', ...target } })
   const opened = await piko.api.get('openPort', { params: { id: 'db' }, body: NEAR })
@@ -356,7 +360,7 @@ test('static TCP ports are updated on config reload, and a port that is in use i
   const piko = await start({ ...CLOSED, tcp_ports: ports(NEAR) }, [], own)
   const service = await serve(piko)
   const problems = async () => (await piko.api.get('listProblems')).problems.map(({ text }) => text)
-  const unsaid = expect.stringMatching(/19002 .* needs networks or public/)
+  const unsaid = expect.stringMatching(/19002 .* needs --networks or --public/)
   expect(await problems()).toEqual([expect.stringMatching(/19000 is already in use/), unsaid])
   expect(await isRefused(piko.dial(19_002))).toBe(true)
   squatter.close()

@@ -1,3 +1,4 @@
+import { toWording } from '#std/error-wording.ts'
 import { findUnexpandedVariable } from './expand-env.ts'
 import type { Field } from '../schema/field.ts'
 import type { Diagnostics, Origin } from '../diagnostics/diagnostics.ts'
@@ -124,7 +125,7 @@ function parseContent(
     const message =
       'refused' in readResult
         ? `${getDisplayName(settingPath)} ${readResult.refused}`
-        : parseResult.refused
+        : toWording(parseResult.refused).message
     if (field.options.mayBeErased === true) {
       diagnostics.warn(
         settingPath.path,

@@ -1,3 +1,4 @@
+import type { ErrorText } from '#std/error-wording.ts'
 import { unreachable } from '#std/assert.ts'
 import { maskUrls } from '#std/mask-url.ts'
 import { EmptyValueChecker } from './empty-values.ts'
@@ -18,7 +19,7 @@ import type { YamlEntry, YamlNode } from './yaml-tree.ts'
 
 interface LocatedDiagnostic {
   readonly location: { readonly section: readonly string[]; readonly at: string | undefined }
-  readonly text: string
+  readonly text: ErrorText
   readonly origin: Origin
 }
 

@@ -1,3 +1,4 @@
+import type { ErrorText } from '#std/error-wording.ts'
 import { assert } from '#std/assert.ts'
 import type { ReloadMode } from './reload.ts'
 
@@ -5,7 +6,7 @@ import type { ReloadMode } from './reload.ts'
 export type JsonSchema = Readonly<Record<string, unknown>>
 
 /** The parsed value, or an error message such as `timeout is not a duration`. */
-export type ParseResult<Value> = { readonly value: Value } | { readonly refused: string }
+export type ParseResult<Value> = { readonly value: Value } | { readonly refused: ErrorText }
 
 /**
  * How to treat a setting that is present but empty. Scripts and templates produce empty values when
@@ -73,7 +74,7 @@ export interface FieldOptions<Value = unknown> {
   /** When a changed value takes effect. Defaults to false, i.e. after a restart. */
   readonly reload?: ReloadMode
   /** Extra validation. Returns an error message if the value is invalid. */
-  check?(value: Value): string | undefined
+  check?(value: Value): ErrorText | undefined
   /**
    * Validates the file that the value refers to, returning an error message if it is unusable.
    * Skipped by `config check --skip-files`.

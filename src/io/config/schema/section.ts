@@ -1,3 +1,4 @@
+import type { ErrorText } from '#std/error-wording.ts'
 import { text } from './text-fields.ts'
 import type { EmptyPolicy, Field, FieldOptions, IfEmpty } from './field.ts'
 import { flagName, yamlName } from './names.ts'
@@ -61,7 +62,7 @@ export type ConfigOf<Node> =
 /**
  * An error or warning from a section-level check. `at` is the YAML name of the field to point to.
  */
-export type Diagnostic = string | { readonly at: string; readonly text: string }
+export type Diagnostic = string | { readonly at: string; readonly text: ErrorText }
 
 /** How the configuration is being loaded, for checks that read files. */
 export interface LoadContext {

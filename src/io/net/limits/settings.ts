@@ -19,6 +19,11 @@ const PRIVATE_CIDRS = [
   'fe80::/10',
 ] as const
 
+const NOT_A_CIDR = {
+  message: 'an item is not an IP address or CIDR range',
+  error: 'not an address or a network',
+}
+
 /** A setting that holds a list of IP addresses and CIDR ranges. */
 export const cidrList = (options: {
   help: string
@@ -30,7 +35,7 @@ export const cidrList = (options: {
     of: text({
       ifEmpty: 'harmless',
       help: 'An IP address or CIDR range.',
-      check: (cidr) => (isIpOrCidr(cidr) ? undefined : 'not an address or a network'),
+      check: (cidr) => (isIpOrCidr(cidr) ? undefined : NOT_A_CIDR),
     }),
     ...options,
   })

@@ -1,7 +1,6 @@
 import type { ClusterTable } from '#core/routing-table/cluster-table.ts'
 import type { LocalReply } from '#io/net/http/local-reply.ts'
 import { API_ERROR_CODES, type ApiErrorCode } from '#core/protocol/api-error-codes.ts'
-import { identifyError } from '#core/protocol/error-strings.ts'
 import type { NodeFeature } from '#core/protocol/features.ts'
 import { type RecordErrorCode, RecordError } from '../../state/records/store/record-set.ts'
 import { NodeCallError } from '../../cluster/rpc/node-calls.ts'
@@ -21,11 +20,6 @@ export class ApiError {
     this.error = error
   }
 
-  /** Creates an error from the text of a shared validator or an RPC. That text is the `error`. */
-  static fromText(code: ApiErrorCode, text: string): ApiError {
-    return new ApiError(code, identifyError(text).message, text)
-  }
-
   get status(): number {
     return API_ERROR_CODES[this.code][0]
   }
@@ -36,10 +30,14 @@ export class ApiError {
   }
 }
 
+export function invalidRequestError(message: string, error?: string): ApiError {
+  return new ApiError('invalid-request', message, error)
+}
+
 /** The error for a `for` or `timeout` value that is not a duration in the allowed range. */
 export function invalidDurationError(name: string, range: string, error: string): ApiError {
   const message = `"${name}" must be a duration ${range}, with a unit, as in 30s or 1m`
-  return new ApiError('invalid-request', message, error)
+  return invalidRequestError(message, error)
 }
 
 /** The code of each failed record write, and a function that explains the store's message. */
@@ -62,23 +60,20 @@ const RECORD_ERRORS: Record<RecordErrorCode, [ApiErrorCode, (text: string) => st
   ],
   'not-confirmed': ['not-confirmed', (text) => `the change may or may not be in effect: ${text}`],
   'wrong-clock': ['clock-skew', (text) => `the node's clock is wrong: ${text}`],
-  minority: [
-    'no-quorum',
-    (text) => `the change needs a quorum of nodes and was not made: ${identifyError(text).message}`,
-  ],
+  minority: ['no-quorum', (text) => `the change needs a quorum of nodes and was not made: ${text}`],
 }
 
 /** Converts a failed record write or RPC to an ApiError. Rethrows any other error. */
 export function toApiError(error: unknown): ApiError {
   if (error instanceof RecordError) {
     const [code, explain] = RECORD_ERRORS[error.code]
-    return new ApiError(code, explain(error.message), error.message)
+    return new ApiError(code, explain(error.message), error.error)
   }
   if (!(error instanceof NodeCallError)) throw error
   // The code `failed` means that the remote node responded with an error.
-  if (error.code === 'failed') return ApiError.fromText('conflict', error.message)
+  if (error.code === 'failed') return new ApiError('conflict', error.message, error.error)
   const message = `the call to another node failed: ${error.message}; see "piko node list"`
-  return new ApiError('node-unreachable', message, error.message)
+  return new ApiError('node-unreachable', message, error.error)
 }
 
 /**

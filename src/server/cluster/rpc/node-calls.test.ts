@@ -164,7 +164,8 @@ test.each([
   ['more than 4194304 bytes', Buffer.alloc(CALL_BYTES_MAX + 1, ' ')],
 ])('NodeCalls: returns an error for a body that is %s', async (reason, body) => {
   const { caller, callee } = await twoMembers()
-  const value = { error: `the body of the call is ${reason}`, node: 'b' }
+  const error = `the body of the call is ${reason}`
+  const value = { error, message: error, node: 'b' }
   expect(await sendRaw(caller, callee, body)).toEqual({ kind: 'value', value })
 })
 

@@ -1,6 +1,7 @@
+import { readRpcError } from '#core/protocol/error-strings.ts'
 import type { ClusterTable } from '#core/routing-table/cluster-table.ts'
 import type { ClusterNode } from '#core/routing-table/node.ts'
-import { CodedError, describeError } from '#std/errors.ts'
+import { describeWording, WordedError } from '#std/error-wording.ts'
 import type { ReceiveBudget } from '#std/receive-budget.ts'
 import { YamuxError } from '#core/yamux/errors.ts'
 import type { Stream, StreamHandler } from '#core/yamux/session.ts'
@@ -29,7 +30,7 @@ export type NodeCallErrorCode =
   | 'timeout'
   | 'failed'
 
-export class NodeCallError extends CodedError<NodeCallErrorCode> {
+export class NodeCallError extends WordedError<NodeCallErrorCode> {
   override readonly name = 'NodeCallError'
 }
 
@@ -54,8 +55,8 @@ export interface NodeCallsOptions {
  * The RPC client. Each RPC is a separate stream on a relay session, with one JSON value in each
  * direction.
  *
- *     caller ── preamble (name, caller ID), JSON, FIN ──▶ handler
- *     caller ◀───────── {"result": …} or {"error": "…"}, FIN ──┘
+ *     caller ── preamble (name, caller ID), JSON, FIN ────────────▶ handler
+ *     caller ◀───────── {"result": …} or {"error": …, "message": …}, FIN ──┘
  *
  * Since 0.4.0 a response also includes the responder's ID in `node`. Gossip still lists a crashed
  * node for a few seconds, so a replacement at the same address could answer for both nodes.
@@ -77,7 +78,7 @@ export class NodeCalls implements Calls {
     const { table, runLocal } = this.options
     if (nodeId === this.options.nodeId) {
       return (await runLocal(name, body).catch((error: unknown) => {
-        throw new NodeCallError('failed', describeError(error), { cause: error })
+        throw new NodeCallError('failed', describeWording(error), { cause: error })
       })) as Result
     }
     const node = table.node(nodeId)
@@ -121,13 +122,14 @@ function unwrapResult(message: CallMessage, nodeId: string): unknown {
   if (message.kind !== 'value') {
     throw new NodeCallError(ERROR_CODES[message.kind], `node ${nodeId}: ${message.reason}`)
   }
-  const response = message.value as Partial<Record<'result' | 'error' | 'node', unknown>> | null
+  const response = message.value as Readonly<Record<string, unknown>> | null
   if (typeof response !== 'object' || response === null) {
     throw new NodeCallError('failed', `node ${nodeId}: the response is no object`)
   }
-  if ((response.node ?? nodeId) !== nodeId) {
+  if ((response['node'] ?? nodeId) !== nodeId) {
     throw new NodeCallError('unknown-node', `another node has the address of node ${nodeId}`)
   }
-  if ('error' in response) throw new NodeCallError('failed', String(response.error))
-  return response.result
+  if ('error' in response)
+    throw new NodeCallError('failed', readRpcError(response['error'], response['message']))
+  return response['result']
 }

@@ -5,6 +5,7 @@ import { SELECTION_REASONS, selectRules } from '../../ingress/access/rules/rule-
 import { findPublicSameOriginEndpoint } from '../../ingress/access/public-neighbour.ts'
 import { matchHostPath } from '../../ingress/hosts/host-paths.ts'
 import { isAuthEnabled } from '#io/auth/settings.ts'
+import { type ApiError, invalidRequestError } from '../../admin/api/api-error.ts'
 import type { NodeServices } from '../feature.ts'
 
 /** A hypothetical request for which an operator wants to know which access rules apply. */
@@ -36,6 +37,14 @@ export interface Explanation {
  */
 const URL_PATTERN = /^(?:https?:\/\/([^/?#@]+))?([/?].*)?$/is
 
+const INVALID_URL_ERROR = invalidRequestError(
+  'url must be like https://shop.example.com/cart, or a path',
+)
+const NO_ENDPOINT_ERROR = invalidRequestError(
+  'the URL does not map to an endpoint; also pass "endpoint"',
+  'the url names no endpoint; give the endpoint, too',
+)
+
 const CALLER_DESCRIPTIONS = {
   public: 'everybody',
   token: 'callers with a token',
@@ -49,26 +58,27 @@ const CALLER_DESCRIPTIONS = {
  * Finds the rules that the proxy port would apply to a request. Returns an error message if the
  * query is invalid.
  */
-export function explain(node: NodeServices, query: ExplainQuery): Explanation | string {
+export function explain(node: NodeServices, query: ExplainQuery): Explanation | ApiError {
   const { hosts, tenants, accessRules, authentication } = node
   const [fullMatch, host = '', rest = ''] = URL_PATTERN.exec(query.url) ?? []
-  if (fullMatch === undefined) return 'url must be like https://shop.example.com/cart, or a path'
+  if (fullMatch === undefined) return INVALID_URL_ERROR
   const rawTarget = rest.startsWith('/') ? rest : `/${rest}`
   const tcpId = /^\/_piko\/v1\/tcp\/([^/?]+)(?:\?|$)/.exec(rawTarget)?.[1]
   const explicitId = tcpId ?? (query.endpoint || undefined)
   const hostTarget = explicitId === undefined ? hosts.find(host) : undefined
   const pathMatch = hostTarget?.paths && matchHostPath(hostTarget.paths, rawTarget)
   if (pathMatch && !('mount' in pathMatch))
-    return `a request gets ${pathMatch.status}: ${pathMatch.error}`
+    return invalidRequestError(`a request gets ${pathMatch.status}: ${pathMatch.error}`)
   const target = pathMatch?.mount.target ?? rawTarget
   const endpointId =
     explicitId ?? (pathMatch?.endpoint ?? hostTarget)?.endpointId ?? endpointFromHost(host)
-  if (endpointId === undefined) return 'the url names no endpoint; give the endpoint, too'
+  if (endpointId === undefined) return NO_ENDPOINT_ERROR
   const tenantId =
     hostTarget?.tenantId || query.tenant || authentication.proxyGate.findTenantByHost(host)
   const kind = tcpId === undefined ? 'http' : 'tcp-websocket'
   const rejection = node.shareDomain.check({ kind, host }, tenants.toRouteKey(tenantId, endpointId))
-  if (host !== '' && rejection) return `a request gets ${rejection.status}: ${rejection.error}`
+  if (host !== '' && rejection)
+    return invalidRequestError(`a request gets ${rejection.status}: ${rejection.error}`)
   const getRules = (id: string): readonly AccessRule[] =>
     accessRules.get(tenants.toRouteKey(tenantId, id))
   const rules = getRules(endpointId)

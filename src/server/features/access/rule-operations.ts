@@ -254,7 +254,7 @@ const explainAccess = operation({
   response: explanationSchema,
   respond: (context: RuleContext, { query }) => {
     const result = explain(context.node, query)
-    if (typeof result === 'string') return ApiError.fromText('invalid-request', result)
+    if (result instanceof ApiError) return result
     return {
       endpoint_id: result.endpointId,
       tenant_id: result.tenantId,
@@ -303,7 +303,7 @@ function validateWrite(
     (stored ? undefined : checkTenantQuota(caller, 'rules', listOwners))
   if (denial !== undefined) return denial
   const rule = parseRule(settings)
-  if (typeof rule === 'string') return ApiError.fromText('invalid-request', rule)
+  if (rule instanceof ApiError) return rule
   const missingMethod = rule.allow.find((method) => !isMethodConfigured(node, method))
   if (missingMethod !== undefined) {
     const requirement = missingMethod === 'token' ? 'keys in proxy.auth' : 'proxy.login'

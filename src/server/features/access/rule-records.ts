@@ -3,6 +3,7 @@ import { loadValue } from '#io/config/read/load-config.ts'
 import { ambiguousRangeWarnings } from '#io/net/limits/ambiguous-ranges.ts'
 import { oncePerMicrotask } from '#io/net/loop/once-per-microtask.ts'
 import { validatePathPrefix } from '#core/http/request-path.ts'
+import { ApiError, invalidRequestError } from '../../admin/api/api-error.ts'
 import { toInheritedRule } from '../../ingress/access/rules/inherited-rules.ts'
 import { getRequestSets, intersectPatterns } from '../../ingress/access/rules/rule-coverage.ts'
 import { URL_WITH_HOST } from '../../ingress/access/rules/rule-patterns.ts'
@@ -155,9 +156,9 @@ export class RuleRecords {
    */
   private toRule(name: string, { endpoint, tenant = '', settings }: RuleValue): AccessRule {
     const rule = parseRule(flattenRuleValue({ endpoint, tenant, settings }))
-    if (typeof rule !== 'string') return rule
+    if (!(rule instanceof ApiError)) return rule
     const message = 'a stored access rule is invalid and denies everyone; replace or delete it'
-    this.node.logger.child('records').error(message, { rule: name, reason: rule })
+    this.node.logger.child('records').error(message, { rule: name, reason: rule.message })
     const { path } = settings as { readonly path?: unknown }
     return {
       ...loadValue(accessRuleSection, { endpoint: '*', allow: [] }),
@@ -166,7 +167,7 @@ export class RuleRecords {
       path: typeof path === 'string' && validatePathPrefix(path) === undefined ? path : '',
       invalid: {
         name,
-        reason: rule,
+        reason: rule.message,
         deniedScopes: this.guessIntendedTargets({ endpoint, tenant }),
       },
     }
@@ -212,17 +213,20 @@ function splitList(list: string): string[] {
   return [...new Set(ruleDescriptions)].filter((part) => part !== '')
 }
 
-/**
- * Parses a rule the same way as one in the configuration file. Returns the rule or a validation
- * error message.
- */
-export function parseRule(settings: Readonly<Record<string, unknown>>): AccessRule | string {
+/** Parses a rule the same way as one in the configuration file. */
+export function parseRule(settings: Readonly<Record<string, unknown>>): AccessRule | ApiError {
   try {
     return loadValue(accessRuleSection, settings)
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error
-    return error.problems
-      .map(({ path, text }) => (text.startsWith(path) ? text : `${path}: ${text}`))
-      .join('; ')
+    const { problems } = error
+    const withPath = (path: string, text: string) =>
+      text.startsWith(path) ? text : `${path}: ${text}`
+    return invalidRequestError(
+      problems.map(({ path, text }) => withPath(path, text)).join('; '),
+      problems
+        .map(({ path, text, releasedText }) => withPath(path, releasedText ?? text))
+        .join('; '),
+    )
   }
 }

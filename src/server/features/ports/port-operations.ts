@@ -10,7 +10,6 @@ import {
   validateEndpoint,
   WRITE_RESULT_PROPERTIES,
 } from '../../admin/api/property-schemas.ts'
-import { identifyError } from '#core/protocol/error-strings.ts'
 import { ApiError, invalidDurationError } from '../../admin/api/api-error.ts'
 import { operation } from '../../admin/api/operation.ts'
 import {
@@ -163,8 +162,8 @@ const openPort = operation({
     if (cause !== undefined)
       return new ApiError(
         'conflict',
-        identifyError(cause).message,
-        `${JSON.stringify(id)} gets no port: ${cause}`,
+        cause.message,
+        `${JSON.stringify(id)} gets no port: ${cause.error}`,
       )
     // Use a time that is never ahead of the cluster's time, so that a fast local clock can neither
     // extend the port's lifetime nor shorten a cooldown.
@@ -362,6 +361,7 @@ function toPortDocument(context: PortContext, portEntry: ListedPort): PortDocume
     source: isFixed ? 'file' : 'api',
     networks: port.networks,
     public: port.isPublic,
-    cause: failure ?? diagnosePort(context.node, port) ?? findCaseMismatch(context.node, port),
+    cause:
+      failure ?? diagnosePort(context.node, port)?.message ?? findCaseMismatch(context.node, port),
   }
 }

@@ -14,7 +14,7 @@ import {
   WRITE_RESULT_PROPERTIES,
 } from '../../admin/api/property-schemas.ts'
 import { checkTenantQuota, type TenantBinding } from '../../admin/api/scoped-access.ts'
-import { ApiError, checkPeersSupport } from '../../admin/api/api-error.ts'
+import { ApiError, checkPeersSupport, invalidRequestError } from '../../admin/api/api-error.ts'
 import { operation } from '../../admin/api/operation.ts'
 import {
   flag,
@@ -292,7 +292,7 @@ function validateService(
   const error = validateEndpoint(tenants, tenant, id) ?? validateEndpoint(tenants, tenant, via)
   if (error !== undefined) return error
   const value = parseService(settings)
-  if (typeof value === 'string') return ApiError.fromText('invalid-request', value)
+  if (value instanceof ApiError) return value
   const [routeKey, network] = [tenants.toRouteKey(tenant, id), tenants.toRouteKey(tenant, via)]
   const quotaError = checkTenantQuota(caller, 'services', () =>
     records.list(SERVICE).map(({ key }) => splitRouteKey(asRouteKey(key)).tenantId),
@@ -342,25 +342,35 @@ function validateService(
   return versionError ?? value
 }
 
-/** Converts the settings to a record, or returns a validation error message. */
-function parseService(settings: ServiceSettings): Service | string {
+/** Converts the settings to a record, or returns a validation error. */
+function parseService(settings: ServiceSettings): Service | ApiError {
   const { via, protocol, host, server_name: name, root_cas: pem } = settings
   const skipVerify = settings.insecure_skip_verify === true
   const target = parseTarget(settings.target)
-  if (target === undefined) return `target must be ${TARGET_FORMAT_HINT}`
+  if (target === undefined) return invalidRequestError(`target must be ${TARGET_FORMAT_HINT}`)
   if (protocol !== 'https' && (name !== undefined || pem !== undefined || skipVerify)) {
-    return 'server_name, root_cas and insecure_skip_verify are for the protocol https'
+    return invalidRequestError(
+      'server_name, root_cas and insecure_skip_verify can be set only with the protocol https',
+      'server_name, root_cas and insecure_skip_verify are for the protocol https',
+    )
   }
-  if (host !== undefined && protocol === 'tcp') return 'host is for the protocols http and https'
+  if (host !== undefined && protocol === 'tcp') {
+    const message = 'host can be set only with the protocols http and https'
+    return invalidRequestError(message, 'host is for the protocols http and https')
+  }
   if (host !== undefined && !isHostHeader(host)) {
-    return 'host must be preserve, rewrite, or a host such as app.internal:8080'
+    return invalidRequestError(
+      'host must be preserve, rewrite, or a host such as app.internal:8080',
+    )
   }
-  if (skipVerify && pem !== undefined) return 'root_cas have no effect with insecure_skip_verify'
+  if (skipVerify && pem !== undefined)
+    return invalidRequestError('root_cas have no effect with insecure_skip_verify')
   const serverName = name && parseTargetName(name)
-  if (name !== undefined && serverName === undefined) return 'server_name must be a host name'
+  if (name !== undefined && serverName === undefined)
+    return invalidRequestError('server_name must be a host name')
   const rootCas = pem && normalizeCertificates(pem)
   if (pem !== undefined && rootCas === undefined) {
-    return 'root_cas must be certificates as PEM, and nothing else'
+    return invalidRequestError('root_cas must be certificates as PEM, and nothing else')
   }
   return {
     via: protocol === 'https' ? via + HTTPS_MARKER : via,

@@ -218,7 +218,7 @@ class TenantRecords {
 
   private validate(id: string, settings: TenantSettings): ApiError | undefined {
     const tenant = parseTenant(id, settings)
-    if (typeof tenant === 'string') return ApiError.fromText('invalid-request', tenant)
+    if (tenant instanceof ApiError) return tenant
     const validationError = validateTenantDomains(tenant)
     if (validationError !== undefined) return new ApiError('invalid-request', validationError)
     if (getTenantDomains(tenant).some((name) => this.node.shareDomain.contains(name)))
@@ -271,8 +271,8 @@ class TenantRecords {
 
   private parseStoredTenant(id: string, settings: TenantSettings): TenantConfig | undefined {
     const tenant = parseTenant(id, settings, true)
-    if (typeof tenant !== 'string') return tenant
-    const logFields = { 'tenant-id': id, reason: tenant }
+    if (!(tenant instanceof ApiError)) return tenant
+    const logFields = { 'tenant-id': id, reason: tenant.message }
     this.node.logger
       .child('records')
       .warn(
@@ -315,20 +315,21 @@ export const tenantRecords = defineFeature({
   build: (node, primary) => new TenantRecords(node, primary),
 })
 
-/**
- * Parses a tenant the same way as one in the configuration file. Returns the tenant or a validation
- * error message.
- */
+/** Parses a tenant the same way as one in the configuration file. */
 function parseTenant(
   id: string,
   settings: TenantSettings,
   isStored = false,
-): TenantConfig | string {
+): TenantConfig | ApiError {
   try {
     return loadValue(tenantSection, { ...settings, id }, { isStored })
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error
-    return error.problems.map(({ text }) => text).join('; ')
+    return new ApiError(
+      'invalid-request',
+      error.problems.map(({ text }) => text).join('; '),
+      error.problems.map(({ text, releasedText }) => releasedText ?? text).join('; '),
+    )
   }
 }
 

@@ -1,5 +1,6 @@
 import { type LocalReply, requestError } from '#io/net/http/local-reply.ts'
 import { CidrSet } from '#io/net/limits/cidr-set.ts'
+import type { ErrorWording } from '#std/error-wording.ts'
 import type { AccessRequest, Verdict } from './access-request.ts'
 import type { AccessRule } from './rules/settings.ts'
 
@@ -27,11 +28,20 @@ export type PortLookup = () => TcpPort | undefined
 
 const PORT_CLOSED = requestError(403, 'the port is closed')
 const ADDRESS_NOT_ALLOWED = requestError(403, 'the port takes no connections from this address')
-const CLAIMS_REQUIRED = requestError(403, 'the rule asks for claims, which no client of a port has')
-export const HTTP_SERVICE_DENIED = requestError(
-  403,
-  'the rule names callers to a web server, so a port leads only to a connected TCP or TLS agent',
-)
+const CLAIMS_REQUIRED = {
+  ...requestError(403, 'the rule asks for claims, which no client of a port has'),
+  message:
+    "the endpoint's access rule requires token claims, which clients of a TCP port cannot send",
+}
+export const HTTP_SERVICE_DENIED = {
+  ...requestError(
+    403,
+    'the rule names callers to a web server, so a port leads only to a connected TCP or TLS agent',
+  ),
+  message:
+    "the endpoint's access rule passes the caller's identity in HTTP headers, which clients of a " +
+    'TCP port could forge; connect a TCP or TLS agent to the endpoint first',
+}
 
 const cidrsByPort = new WeakMap<TcpPort, CidrSet>()
 
@@ -64,7 +74,10 @@ export function checkPortAccess(port: TcpPort | undefined, accessRequest: Access
  * exemption is denied if the service could be a web server. A web server trusts Piko's identity
  * headers, which a raw TCP client could forge.
  */
-export function checkTokenExemption(rule: AccessRule, mayBeHttp: boolean): LocalReply | undefined {
+export function checkTokenExemption(
+  rule: AccessRule,
+  mayBeHttp: boolean,
+): (LocalReply & ErrorWording) | undefined {
   if (rule.claims.length > 0) return CLAIMS_REQUIRED
   return mayBeHttp ? HTTP_SERVICE_DENIED : undefined
 }

@@ -1,3 +1,4 @@
+import type { ServerErrorCode } from '#core/protocol/error-strings.ts'
 import { matchesEndpointPattern } from '#io/auth/tokens/grant.ts'
 import type { LocalReply, ReplyHeaders } from '#io/net/http/local-reply.ts'
 import {
@@ -41,6 +42,10 @@ export interface EnrollmentRejection extends Pick<LocalReply, 'status' | 'error'
    * change.
    */
   readonly fields?: ReplyHeaders
+  /** Set if the node must tell this rejection from others. It is not sent to the agent. */
+  readonly code?: ServerErrorCode | undefined
+  /** What operators read in place of `error`. It is not sent to the agent. */
+  readonly message?: string
 }
 
 export function createTemporaryRejection(
@@ -254,11 +259,15 @@ export function checkEndpointOverlap(
 ): EnrollmentRejection | undefined {
   const overlap = agentIndex.findEndpointOverlap(enrolledAgent)
   if (overlap === undefined) return undefined
-  return { status: 409, error: `${overlap} overlaps the endpoints of another agent` }
+  const message = `the endpoint pattern "${overlap}" overlaps the endpoints of another device`
+  return { status: 409, message, error: `${overlap} overlaps the endpoints of another agent` }
 }
 
 function createStillOnlineRejection(name: string): EnrollmentRejection {
-  return createTemporaryRejection(409, `${name} is online with another key pair`, 2)
+  return {
+    ...createTemporaryRejection(409, `${name} is online with another key pair`, 2),
+    message: `another device is online under the name ${name}; stop or delete that device first`,
+  }
 }
 
 const CAUSE_MESSAGES = {
@@ -279,10 +288,8 @@ export function createAwaitingApprovalRejection({
   const conflictClause =
     contestedPattern === undefined ? '' : `, and another identity served ${contestedPattern}`
   const fingerprintClause = `its key fingerprint is ${getKeyFingerprint(publicKey)}`
-  return createTemporaryRejection(
-    403,
+  const error =
     'the agent waits for the approval of an operator: ' +
-      `${CAUSE_MESSAGES[cause]}${conflictClause}; ${fingerprintClause}`,
-    2,
-  )
+    `${CAUSE_MESSAGES[cause]}${conflictClause}; ${fingerprintClause}`
+  return { ...createTemporaryRejection(403, error, 2), code: 'approval-pending' }
 }

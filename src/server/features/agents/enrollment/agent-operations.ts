@@ -29,7 +29,7 @@ import {
   splitAgentKey,
   VERSION_INCREMENTS,
 } from '../agent-record.ts'
-import { checkEndpointOverlap } from './admission.ts'
+import { checkEndpointOverlap, type EnrollmentRejection } from './admission.ts'
 import { discardRemoval, writeRemoval } from './agent-removal.ts'
 import { AGENT_TOMBSTONE, JOIN_KEY, expandListenPatterns } from './join-key.ts'
 import { ENROLL_CALL, ENROLL_TIMEOUT_MS, hasDurableStorage } from './registrar.ts'
@@ -200,14 +200,17 @@ async function approveCandidate(node: NodeServices, key: string, agent: AgentRec
   const { name } = splitAgentKey(key)
   const request = { name, publicKey, address: waiting?.address ?? '', approved: key }
   const outcome = await node.calls.call(node.nodeId, ENROLL_CALL, request, ENROLL_TIMEOUT_MS)
-  if ('error' in outcome)
-    return ApiError.fromText(outcome.status === 503 ? 'unavailable' : 'conflict', outcome.error)
+  if ('error' in outcome) return toRejectionError(outcome)
   if (outcome.key === key) return { durable: hasDurableStorage(node.config) }
   return new ApiError(
     'conflict',
     `the key pair of ${key} is already enrolled under the name ${outcome.key}`,
     `its key pair is enrolled as ${outcome.key}`,
   )
+}
+
+function toRejectionError({ status, error, message = error }: EnrollmentRejection): ApiError {
+  return new ApiError(status === 503 ? 'unavailable' : 'conflict', message, error)
 }
 
 async function applyChange(
@@ -242,7 +245,7 @@ async function applyChange(
     key,
     agent: { ...agent, listen: addedPatterns },
   })
-  if (overlapRejection !== undefined) return ApiError.fromText('conflict', overlapRejection.error)
+  if (overlapRejection !== undefined) return toRejectionError(overlapRejection)
   const value = { labels, listen: listenPatterns, enrolledAtMs: agent.enrolledAtMs }
   return (await swap({ value })) ?? conflictError(key)
 }

@@ -1,3 +1,4 @@
+import { identifyError } from '#core/protocol/error-strings.ts'
 import { describeError } from '#std/errors.ts'
 import { shapeValidator } from '#std/shape.ts'
 import {
@@ -122,19 +123,9 @@ export class Registrar {
     this.agentIndex = agentIndex
     this.ledger = new EnrollmentLedger(node, primary, agentIndex)
     this.handlers = [
-      createCallHandler(ENROLL_CALL, async ({ hops = 0, ...request }) => {
-        const refusal = this.ledger.getAwaitingApprovalRejection(request)
-        if (refusal !== undefined) return refusal
-        if (this.isRegistrar) return this.enroll(request)
-        if (hops > 0) return createUnavailableRefusal('another node takes over the enrollments')
-        const forwardedRequest = { ...request, hops: 1 }
-        const outcome = await node.calls.call(
-          this.nodeId,
-          ENROLL_CALL,
-          forwardedRequest,
-          ENROLL_TIMEOUT_MS,
-        )
-        return 'hasWrongClock' in outcome ? this.enroll(request) : outcome
+      createCallHandler(ENROLL_CALL, async (request) => {
+        const outcome = await this.route(request)
+        return 'error' in outcome ? { message: outcome.error, ...outcome } : outcome
       }),
       createCallHandler(TOKEN_ISSUED_CALL, () => null),
     ]
@@ -147,6 +138,19 @@ export class Registrar {
 
   private get nodeId(): string {
     return this.primary.nodeOrder.findOldestWithFeature('enrolls-agents')
+  }
+
+  private async route({ hops = 0, ...request }: EnrollmentRequest & HopCount) {
+    const refusal = this.ledger.getAwaitingApprovalRejection(request)
+    if (refusal !== undefined) return refusal
+    if (this.isRegistrar) return this.enroll(request)
+    if (hops > 0) return createUnavailableRefusal('another node takes over the enrollments')
+    const body = { ...request, hops: 1 }
+    const outcome = await this.node.calls.call(this.nodeId, ENROLL_CALL, body, ENROLL_TIMEOUT_MS)
+    if ('hasWrongClock' in outcome) return this.enroll(request)
+    // Only a registrar up to 0.6.0 sends a rejection without a message.
+    const isFromOlderNode = 'error' in outcome && outcome.message === undefined
+    return isFromOlderNode ? { ...outcome, ...identifyError(outcome.error) } : outcome
   }
 
   private async enroll(request: EnrollmentRequest): Promise<EnrolledAgent | EnrollmentRejection> {

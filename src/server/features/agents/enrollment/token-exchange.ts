@@ -5,7 +5,6 @@ import {
   isAgentName,
   buildSignedMessage,
 } from '#core/protocol/enrollment.ts'
-import { identifyError } from '#core/protocol/error-strings.ts'
 import type { LocalRequest } from '#io/net/edge/local-request.ts'
 import { type LocalReply, jsonReply } from '#io/net/http/local-reply.ts'
 import { BoundedMap } from '#std/bounded-map.ts'
@@ -193,7 +192,7 @@ export class TokenExchange {
 
   /** Counts a rejected request in the metric and the per-IP rate limiter, and logs it. */
   private countRefusal(refusal: EnrollmentRejection, address: string): void {
-    const { status, error: reason } = refusal
+    const { status, error, message: reason = error } = refusal
     const result = toResultLabel(refusal)
     this.requestCounter.withLabels(result).inc()
     if (result === 'refused') this.failureLimiter.add(address, performance.now())
@@ -215,7 +214,7 @@ function checkEnrolledAgent(
 }
 
 function toResultLabel(refusal: EnrollmentRejection): (typeof RESULT_LABELS)[number] {
-  if (identifyError(refusal.error).code === 'approval-pending') return 'pending'
+  if (refusal.code === 'approval-pending') return 'pending'
   if (refusal === RATE_LIMITED_REFUSAL) return 'limited'
   return refusal.status === 503 ? 'unavailable' : 'refused'
 }

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { toWording } from '#std/error-wording.ts'
 import { validateEndpointPattern, validateTenantPattern } from './rule-patterns.ts'
 
 const LONGEST = 'a'.repeat(255)
@@ -11,14 +12,14 @@ test.each(['*', 'wiki-*', 'my app', 'a.b', 'a/b', 'db:5432', 'café', '$A', `*${
 test.each([
   ['wiki, www', 'one rule for each'],
   ['wiki,', 'one rule for each'],
-  ['https://wiki.example.com/a', 'is a URL'],
-  ['https://*.example.com', 'is a URL'],
+  ['https://wiki.example.com/a', 'not a URL'],
+  ['https://*.example.com', 'not a URL'],
   ['wiki ', 'blank'],
   ['wiki\nwww', 'control characters'],
   ['${NAME}', 'was not replaced'],
   [`${LONGEST}a`, 'longer than 255 bytes'],
 ])('validateEndpointPattern: rejects %j', (pattern, error) => {
-  expect(validateEndpointPattern(pattern)).toContain(error)
+  expect(toWording(validateEndpointPattern(pattern)).message).toContain(error)
 })
 
 test('validateTenantPattern: accepts only patterns that can match a tenant id', () => {

@@ -1,10 +1,9 @@
+import type { ErrorText } from '#std/error-wording.ts'
 import { findUnexpandedVariable } from '#io/config/read/expand-env.ts'
 import { validateEndpointId } from '#io/net/endpoint-id.ts'
 
 /** Matches a URL and captures its host. */
 export const URL_WITH_HOST = /^[a-z][a-z\d+.-]*:\/\/(?:[^/?#@]*@)?([^/?#]*)/i
-
-const LIST_HINT = 'write one rule for each, or a pattern with *'
 
 /**
  * Validates a rule's `endpoint` pattern. Returns an error message, or undefined if it is valid.
@@ -14,14 +13,16 @@ const LIST_HINT = 'write one rule for each, or a pattern with *'
  * almost certainly means other endpoints, which the rule would leave unprotected. Use an asterisk
  * to match an id of that form.
  */
-export function validateEndpointPattern(pattern: string): string | undefined {
+export function validateEndpointPattern(pattern: string): ErrorText | undefined {
   if (pattern !== pattern.trim()) return 'endpoint begins or ends with a blank: delete it'
   if (URL_WITH_HOST.test(pattern)) {
-    return 'endpoint is a URL: write the id of the endpoint, such as wiki, and put a path in path'
+    return {
+      message: 'endpoint must be an endpoint ID, such as wiki, not a URL; a path belongs in "path"',
+      error:
+        'endpoint is a URL: write the id of the endpoint, such as wiki, and put a path in path',
+    }
   }
-  if (pattern.includes(',')) {
-    return `endpoint is no list: ${LIST_HINT}, which also matches a comma in an id`
-  }
+  if (pattern.includes(',')) return listError('endpoint', ', which also matches a comma in an id')
   const variable = pattern.includes('${') ? findUnexpandedVariable(pattern) : undefined
   if (variable !== undefined) {
     const fixHint = 'write the id, or start with --config.expand-env'
@@ -32,9 +33,17 @@ export function validateEndpointPattern(pattern: string): string | undefined {
 }
 
 /** Validates a rule's `tenant` pattern. Returns an error message, or undefined if it is valid. */
-export function validateTenantPattern(pattern: string): string | undefined {
+export function validateTenantPattern(pattern: string): ErrorText | undefined {
   if (/^[\w.-]{0,64}$/.test(pattern.replaceAll('*', ''))) return undefined
-  return pattern.includes(',')
-    ? `tenant is no list: ${LIST_HINT}`
-    : 'tenant matches nothing: write an id (up to 64 of A-Z a-z 0-9 . _ -), or a pattern with *'
+  if (pattern.includes(',')) return listError('tenant')
+  const hint = 'write an id (up to 64 of A-Z a-z 0-9 . _ -), or a pattern with *'
+  return {
+    message: `tenant is not a valid tenant ID; ${hint}`,
+    error: `tenant matches nothing: ${hint}`,
+  }
+}
+
+function listError(name: string, note = ''): ErrorText {
+  const hint = `write one rule for each, or a pattern with *${note}`
+  return { message: `${name} must not be a list; ${hint}`, error: `${name} is no list: ${hint}` }
 }

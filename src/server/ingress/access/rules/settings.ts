@@ -255,8 +255,10 @@ function* validateRule(rule: AccessRule): Generator<Diagnostic> {
     if (isSet && !isAllowed)
       yield { at: settingName, text: `${settingName} is for ${methodName}, which is not in allow` }
     const isRequired = settingName === 'users_file' || settingName === 'forward_url'
-    if (!isSet && isAllowed && isRequired)
-      yield { at: 'allow', text: `${methodName} needs ${settingName}` }
+    if (!isSet && isAllowed && isRequired) {
+      const message = `a rule that allows "${methodName}" must also set "${settingName}"`
+      yield { at: 'allow', text: { message, error: `${methodName} needs ${settingName}` } }
+    }
   }
   if (forwardHeaders.length > FORWARD_HEADERS_MAX) {
     yield {

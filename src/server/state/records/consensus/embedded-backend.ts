@@ -1,3 +1,4 @@
+import { readRpcError } from '#core/protocol/error-strings.ts'
 import { describeError } from '#std/errors.ts'
 import { isObject, shapeValidator } from '#std/shape.ts'
 import { type Call, defineCall, createCallHandler } from '../../../cluster/rpc/call.ts'
@@ -46,9 +47,11 @@ interface ConditionalRequest {
   readonly exclusion?: string | undefined
 }
 
-/** The coordinator's response when it has no quorum. `minority` holds the reason. */
+/** The coordinator's response when it has no quorum. `minority` holds the `error` string. */
 interface NoQuorumResponse {
   readonly minority: string
+  /** Nodes up to 0.6.0 omit this. */
+  readonly message?: string
 }
 
 /**
@@ -241,7 +244,7 @@ export class EmbeddedBackend implements RecordBackend {
       } catch (error) {
         const hasNoQuorum = error instanceof RecordError && error.code === 'minority'
         for (const { resolve, reject } of batch) {
-          if (hasNoQuorum) resolve({ minority: error.message })
+          if (hasNoQuorum) resolve({ minority: error.error, message: error.message })
           else reject(error)
         }
       }
@@ -280,7 +283,8 @@ export class EmbeddedBackend implements RecordBackend {
     const result = await this.options.calls
       .call(id, call, body, timeoutMs)
       .catch(rethrowAsUnconfirmed(id))
-    if (isNoQuorum(result)) throw new RecordError('minority', result.minority)
+    if (isNoQuorum(result))
+      throw new RecordError('minority', readRpcError(result.minority, result.message))
     return result
   }
 }

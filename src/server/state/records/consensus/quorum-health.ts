@@ -1,6 +1,7 @@
 import { toNodeId } from '#core/consensus/messages.ts'
 import { type PollResult, selectWritable } from '#core/consensus/poll.ts'
 import { findAbsentMembers, findMemberId, isQuorum } from '#core/consensus/quorum.ts'
+import type { ErrorWording } from '#std/error-wording.ts'
 
 /** Whether a quorum has responded and can also persist a proposal. */
 export function hasWritableQuorum({ hasQuorum, latest, votes }: PollResult): boolean {
@@ -39,15 +40,21 @@ export function describeVoters(poll: PollResult): string {
   return `${availableCount} of ${voters.length} voters available (${failures.join('; ')})`
 }
 
-/** The `error` string of a write that has no quorum. Programs may depend on its wording. */
-export function formatNoQuorumError(poll: PollResult): string {
-  const remedy = 'ask another node, or see "piko status members"'
+/** Says why a write has no quorum. */
+export function formatNoQuorumError(poll: PollResult): ErrorWording {
+  const withRemedy = (reason: string, releasedReason = reason) => ({
+    message: `the node ${reason}; ask another node, or see "piko cluster members"`,
+    error: `the node ${releasedReason}; ask another node, or see "piko status members"`,
+  })
   const voters = listVoters(poll)
   const absentIds = findAbsentMembers(voters, poll.votes).map(toNodeId)
   // A bootstrap needs every node, not only a majority.
   if (absentIds.length === 0 || poll.latest === undefined)
-    return `the node has not found all of its cluster; ${remedy}`
-  const count = `${voters.length - absentIds.length} of the ${voters.length} nodes that count`
+    return withRemedy('has not found all of its cluster')
+  const count = `${voters.length - absentIds.length} of the ${voters.length}`
   const absent = `absent: ${absentIds.join(', ')}`
-  return `the node reaches ${count}, which is no majority (${absent}); ${remedy}`
+  return withRemedy(
+    `reaches only ${count} voters (${absent})`,
+    `reaches ${count} nodes that count, which is no majority (${absent})`,
+  )
 }

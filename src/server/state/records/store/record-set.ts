@@ -1,5 +1,5 @@
 import { DAY_MS } from '#std/duration.ts'
-import { CodedError } from '#std/errors.ts'
+import { WordedError } from '#std/error-wording.ts'
 import {
   sha256,
   isRecordKey,
@@ -58,7 +58,7 @@ export type RecordErrorCode =
   | 'minority'
 
 /** A write was rejected, or was not confirmed by any disk, the database or the coordinator. */
-export class RecordError extends CodedError<RecordErrorCode> {
+export class RecordError extends WordedError<RecordErrorCode> {
   override readonly name = 'RecordError'
 }
 
