@@ -2,19 +2,20 @@ import { writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { ENDPOINT, startServer, startTcpAgent } from '../../support/piko/piko.ts'
+import { ENDPOINT, settingsFile, startServer, startTcpAgent } from '../../support/piko/piko.ts'
 import { RawService } from '../../support/http/raw-service.ts'
 import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
 
 /** A command loads only what it needs, because startup time follows the code that it compiles. */
 
-/** At the exit, prints the loaded modules of Node, and `yaml` if a chunk contained that library. */
+/** At the exit, prints the loaded modules of Node, and the lazily loaded libraries. */
 const REPORTER = `
 const vm = require('node:vm')
 const { compileFunction } = vm
 const modules = []
 vm.compileFunction = (code, ...rest) => {
   if (code.includes('Map keys must be unique')) modules.push('yaml')
+  if (code.includes('duckdns')) modules.push('tldts')
   return compileFunction(code, ...rest)
 }
 process.on('exit', () => {
@@ -29,7 +30,7 @@ async function expectLoads(args, { needs = 'stream', without }) {
   writeFileSync(reporter, REPORTER)
   const { code, stdout, stderr } = await new RunningProgram(['-r', reporter, BUNDLE, ...args]).ended
   expect(code).toBe(0)
-  const modules = JSON.parse(stderr)
+  const modules = JSON.parse(stderr.trimEnd().split('\n').at(-1))
   expect(modules).toContain(needs)
   expect(modules.filter((name) => without.includes(name))).toEqual([])
   return stdout
@@ -60,4 +61,12 @@ test('piko status loads no server or agent code', async () => {
 test('piko --help loads no server, agent or YAML code', async () => {
   const printed = await expectLoads(['--help'], { without: [...OF_PROGRAMS, 'yaml'] })
   expect(printed).toContain('First steps')
+})
+
+test('the Public Suffix List loads only when a domain is looked up', async () => {
+  const check = (settings) => ['config', 'check', 'server', settingsFile(JSON.stringify(settings))]
+  const proxy = { public_url: 'https://*.ann.duckdns.org', bind_addr: '127.0.0.1:0' }
+  await expectLoads(check({ proxy }), { without: ['tldts'] })
+  const sharing = { domain: 'bob.duckdns.org' }
+  await expectLoads(check({ proxy, sharing }), { needs: 'tldts', without: [] })
 })

@@ -214,6 +214,11 @@ test('NodeCalls: gather calls all nodes and reports each result or error separat
   const nodeIds = reachableIds(caller.table).slice(1)
   expect(await gather(caller.calls, nodeIds, named('name'), null)).toEqual({
     results: ['b'],
+    resultsByNode: new Map([['b', 'b']]),
+    errorsByNode: new Map([
+      ['old', expect.objectContaining({ code: 'unsupported' })],
+      ['gone', expect.objectContaining({ code: 'lost' })],
+    ]),
     missing: [
       { id: 'old', error: 'node old runs a release that takes no calls' },
       { id: 'gone', error: expect.stringContaining('node gone') as string },
