@@ -206,13 +206,15 @@ test("a restore neither gives a deleted tenant's records to its successor, nor l
     ...OF_ACME,
     body: { id: 'db', via: 'site', target: 'db:5432', protocol: 'tcp' },
   })
+  await putRule(node, 'acme.all', { tenant: 'acme', allow: ['public'] })
   const { ordinary } = await issueTokens()
   const { records } = await api.get('exportRecords', { body: {} })
   await api.get('deleteTenant', ACME)
   await createAcme(node)
+  await putRule(node, 'acme.all', { tenant: 'acme', allow: ['token'] })
 
   const result = await api.get('importRecords', { body: { records, overwrite: true } })
-  expect(result).toMatchObject({ restored: 0, deleted_since: 3, changed_since: 2 })
+  expect(result).toMatchObject({ restored: 0, deleted_since: 4, changed_since: 2 })
   await node.stop()
   const restarted = await startMember('n1', flags)
   expect(await request(restarted, ordinary)).toBe(401)
@@ -227,10 +229,16 @@ test("the offline event of a deleted tenant's endpoint is hidden, though it come
   const listener = await serveAcme(node, (await issueTokens()).ordinary, 'old')
   await expect.poll(listTypes).toContain('endpoint.online')
   await listener.shutdown()
+  await expect.poll(listTypes).toContain('tunnel.disconnected')
   await apiOf(node).get('deleteTenant', ACME)
   await createAcme(node)
   await expect.poll(listTypes).toContain('endpoint.offline')
   expect(await listTypes(OF_ACME)).toEqual([])
+
+  const successor = await serveAcme(node, (await issueTokens()).ordinary, 'new')
+  await expect.poll(async () => listTypes(OF_ACME)).toContain('endpoint.online')
+  await successor.shutdown()
+  await expect.poll(async () => listTypes(OF_ACME)).toContain('endpoint.offline')
 })
 
 test("a new tenant has none of a deleted tenant's history, whose usage stays available", async () => {

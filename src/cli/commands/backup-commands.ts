@@ -101,10 +101,11 @@ const importCommand = customCommand({
     output.written('backup restored', total)
     if (total.restored > 0) context.warn(formatRestoreWarning(flags.overwrite))
     if (total.changed_since + total.deleted_since > 0) {
-      context.warn(
-        'piko: warning: records that were changed or deleted since the backup were skipped; ' +
-          '--overwrite restores them\n',
-      )
+      const skipped = flags.overwrite
+        ? 'records of deleted tenants were skipped, so that no later tenant inherits their access'
+        : 'records that were changed or deleted since the backup were skipped; --overwrite ' +
+          'restores them'
+      context.warn(`piko: warning: ${skipped}\n`)
     }
     for (const kind of unknownKinds) {
       context.warn(

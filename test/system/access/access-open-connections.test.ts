@@ -264,14 +264,11 @@ function rowsOf(scene) {
     scope: { ...oauth('scope'), change: rule({ allow: ['oauth'], scopes: ['write'] }) },
     'restored-block': restored(block, async (id) => call('unblockEndpoint', { id })),
     'restored-rule': restored(rule({ allow: [] }), rule({ allow: ['token'] })),
-    // The backup has an earlier tenant of that id.
+    // The backup has the tenant with an earlier key.
     'restored-tenant': {
       ...restored(
         async (id) => call('putTenant', { id }, { auth: { hmac_secret_key: key.verifier } }),
-        async (id) => {
-          await call('deleteTenant', { id })
-          await call('putTenant', { id }, { ...tenant, domains: ['restored.test'] })
-        },
+        async (id) => call('putTenant', { id }, { ...tenant, domains: ['restored.test'] }),
       ),
       domain: 'restored.test',
       credentials: async () => bearer({}, tenantKey),

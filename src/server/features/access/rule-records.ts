@@ -46,6 +46,7 @@ export const ACCESS_RULE = defineRecordKind({
     tenantDeletedAtMs: 'integer?',
   }),
   budget: 10_000,
+  getSubjectTenantId: (_name, { tenant = '' }) => tenant,
 })
 
 type RuleValue = NonNullable<ReturnType<typeof ACCESS_RULE.parse>>

@@ -11,7 +11,7 @@ import { ClusterEvents } from './cluster-events.ts'
 import { EventLog } from './event-log.ts'
 import { EVENT_OPERATIONS } from './event-operations.ts'
 import { EventSharing } from './event-sharing.ts'
-import { EventView } from './event-view.ts'
+import { EventView, predatesTenant } from './event-view.ts'
 
 /** How often the node checks for peers that it has not synced with. */
 const SYNC_CHECK_INTERVAL_MS = 500
@@ -54,10 +54,11 @@ export const eventFeed = definePrimaryFeature({
     const savedEvents = new SavedOnlineEvents({ config, events: bus, logger }, () =>
       clusterEvents.getOnlineEvents(),
     )
-    // An endpoint is reported as offline some time after it has lost its tunnels.
-    const isOfEarlierTenant = ({ type, timeMs, tenantId }: PikoEvent): boolean =>
-      timeMs - (type === 'endpoint.offline' ? config.events.settleMs : 0) <
-      tenants.deleted.getReusedAtMs(tenantId)
+    const isOfEarlierTenant = (event: PikoEvent): boolean =>
+      predatesTenant(event, tenants.deleted.getReusedAtMs(event.tenantId), {
+        log,
+        settleMs: config.events.settleMs,
+      })
     let timer: NodeJS.Timeout | undefined
     return {
       view: new EventView(bus, log, isOfEarlierTenant),

@@ -59,3 +59,25 @@ export class EventView {
     return matchesSubject && matchesFilter(event, { events: types, tenants })
   }
 }
+
+/** How much later than `events.settle` an offline event may come, if nodes fail meanwhile. */
+const OFFLINE_EVENT_DELAY_MS_MAX = 60_000
+
+/**
+ * Whether an event is about a tenant that had the ID before `reusedAtMs`. Its endpoints are
+ * reported as offline only after a delay, which can end after the new tenant was created.
+ */
+export function predatesTenant(
+  { type, timeMs, tenantId, subject }: PikoEvent,
+  reusedAtMs: number,
+  { log, settleMs }: { readonly log: EventLog; readonly settleMs: number },
+): boolean {
+  if (timeMs < reusedAtMs) return true
+  const mayBeLate = timeMs < reusedAtMs + settleMs + OFFLINE_EVENT_DELAY_MS_MAX
+  const cameOnlineSince = (other: PikoEvent): boolean =>
+    other.type === 'endpoint.online' &&
+    other.timeMs >= reusedAtMs &&
+    other.tenantId === tenantId &&
+    other.subject === subject
+  return type === 'endpoint.offline' && mayBeLate && !log.all().some(cameOnlineSince)
+}

@@ -55,7 +55,7 @@ const TENANT = defineRecordKind({
   ],
   parse: shapeValidator({ sinceMs: 'integer?', settings: 'object?', incarnation: 'text?' }),
   budget: 100_000,
-  describesTenant: true,
+  getSubjectTenantId: (id) => id,
 })
 
 type TenantValue = NonNullable<ReturnType<typeof TENANT.parse>>

@@ -21,8 +21,8 @@ export interface RecordKind<Value extends object> {
   readonly revokesAccess?: boolean
   /** Returns the tenant that owns a record. Deleting the tenant deletes the record too. */
   getTenantId?(key: string, value: Value): string
-  /** Whether the key is the ID of the tenant that the record describes. */
-  readonly describesTenant?: boolean
+  /** Returns the tenant that a record is about, if `deleteTenantRecords` must not delete it. */
+  getSubjectTenantId?(key: string, value: Value): string
   /** Whether a restore must keep the newer version of a record, even with `overwrite`. */
   readonly isIrreversible?: boolean
   /** Whether a record applies to this tenant ID, and stays when the tenant is deleted. */

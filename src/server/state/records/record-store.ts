@@ -209,11 +209,11 @@ export class RecordStore {
     return this.replica.kinds.get(kind)?.kind.hasPrivateKeys === true
   }
 
-  /** Returns the tenant that a record describes or belongs to, or '' if there is none. */
+  /** Returns the tenant that a record is about or belongs to, or '' if there is none. */
   getTenantId({ kind: name, key, value }: SharedRecord): string {
     const kind = this.replica.kinds.get(name)?.kind
-    if (kind?.describesTenant === true) return key
-    return (value && kind?.getTenantId?.(key, value)) ?? ''
+    if (kind === undefined || value === undefined) return ''
+    return kind.getTenantId?.(key, value) ?? kind.getSubjectTenantId?.(key, value) ?? ''
   }
 
   /** Calls `subscriber` with each new version of a record, including tombstones. */
