@@ -10,20 +10,18 @@ const SEPARATOR = `\n${'='.repeat(80)}\n`
 
 /** The data in `tldts`, which that package's licence file does not mention. */
 const SUFFIX_LIST_NOTICE =
-  `${SEPARATOR}The Public Suffix List (MPL-2.0)\n\n` +
-  'Source: https://publicsuffix.org/list/\nLicence: https://mozilla.org/MPL/2.0/\n'
+  'This package contains the Public Suffix List (https://publicsuffix.org/list/), which is\n' +
+  'under the Mozilla Public License 2.0 (https://mozilla.org/MPL/2.0/).'
 
 /** Collects the licence texts of all bundled packages. */
 export function collectBundleLicences(inputs: readonly string[]): string {
   const directories = findPackageDirectories(inputs)
   const parts = listBundledPackages(inputs).map(({ name, version, license }, index) => {
     const texts = readLicenceTexts(directories[index] as string)
+    if (name === 'tldts') texts.push(SUFFIX_LIST_NOTICE)
     return `${SEPARATOR}${name}@${version} (${license})\n\n${texts.join('\n\n')}\n`
   })
-  return (
-    `Piko includes the following packages, under these licences:\n${parts.join('')}` +
-    SUFFIX_LIST_NOTICE
-  )
+  return `Piko includes the following packages, under these licences:\n${parts.join('')}`
 }
 
 /** Reads a package's licence files, falling back to the licence section of its README. */

@@ -41,7 +41,8 @@ test('errors.md lists every predefined error response with its status code', () 
 })
 
 test('errors.md lists every error string in the proxy port and upstream port code', () => {
-  const literals = sourceOf(PORT_FOLDERS).matchAll(
+  // The diagnosis of a TCP port is an error of the API.
+  const literals = sourceOf([...PORT_FOLDERS, ':!*/diagnose-port.ts']).matchAll(
     /(?:\berror: |badRequest\(|(?:requestError|refusal)\(\d+, )'([^']+)'/g,
   )
   const errors = Array.from(literals, ([, text = '']) => text)

@@ -16,7 +16,7 @@ import { TenantDirectory } from '../base/tenants/tenant-directory.ts'
 import { NodeTracing } from './node-tracing.ts'
 import { WebPageGuard } from './web-page-guard.ts'
 
-/** Gives this process access to the other processes of a node with workers (server/workers). */
+/** Gives this process access to the other processes of a node with workers (node/workers). */
 export interface NodeProcesses
   extends ProcessHooks, Pick<OtherWorkers, 'forwardCall' | 'callWorkers'> {
   /** Number of processes that serve traffic. Undefined if this is the only one. */

@@ -106,7 +106,7 @@ interface Exchange {
  *     ClientHello ─────────────▶┤                 └▶ ConnectionExchange: TCP, TLS
  *     TCP port ────────────────▶┘
  *
- * The edge (server/edge) parses and validates the request. Per-client limits may then delay the
+ * The edge (ingress/edge) parses and validates the request. Per-client limits may then delay the
  * request (ClientLimits). The edge sends its rejections immediately. All later rejections are sent
  * and counted by the exchange.
  */

@@ -94,7 +94,10 @@ test('an invalid ID token is rejected, and the error shows the expected and actu
     ],
     [{ aud: ['a', 'b'] }, /aud claim of the ID token: expected "piko", found \["a","b"\]/],
     [{ exp: 1 }, /exp claim of the ID token: expected after 2\S+, found 1970-01-01T00:00:01/],
-    [{ nbf: 1e15 }, /nbf claim of the ID token: expected by 2\S+, found 1000000000000000;/],
+    [
+      { nbf: 1e15 },
+      /nbf claim of the ID token: expected by 2\S+, found 1000000000000000 \(not a valid time\);/,
+    ],
     [{ nonce: undefined }, /"nonce" .* missing/],
     [{ sub: 'other' }, /sub claim in the userinfo response: expected "other", found "[\w-]{43}"/],
   ]

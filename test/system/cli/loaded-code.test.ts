@@ -68,5 +68,6 @@ test('the Public Suffix List loads only when a domain is looked up', async () =>
   const proxy = { public_url: 'https://*.ann.duckdns.org', bind_addr: '127.0.0.1:0' }
   await expectLoads(check({ proxy }), { without: ['tldts'] })
   const sharing = { domain: 'bob.duckdns.org' }
-  await expectLoads(check({ proxy, sharing }), { needs: 'tldts', without: [] })
+  const printed = await expectLoads(check({ proxy, sharing }), { needs: 'tldts', without: [] })
+  expect(printed).toContain(sharing.domain)
 })

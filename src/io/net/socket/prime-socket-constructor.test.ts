@@ -10,7 +10,7 @@ import { NEEDS_PRIMING } from './prime-socket-constructor.ts'
 const PROBE = `
 import { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
-import { primeSocketConstructor } from './prime-socket-constructor.ts'
+import { primeSocketConstructor } from '#io/net/socket/prime-socket-constructor.ts'
 const copies = []
 Duplex.call = (socket, options) => (copies.push(options), Reflect.apply(Duplex, socket, [options]))
 function sharesHiddenClass() {
