@@ -18,6 +18,13 @@ import { shapeValidator } from '#std/shape.ts'
 import type { NodeServices } from '../feature.ts'
 import type { RuleWrite } from './rule-effect.ts'
 
+const parseRuleValue = shapeValidator({
+  endpoint: 'text',
+  tenant: 'text?',
+  settings: 'object',
+  tenantDeletedAtMs: 'integer?',
+})
+
 /**
  * An access rule created through the API, keyed by name. Holds the same settings as a
  * `proxy.access` entry. `tenantDeletedAtMs` is the latest deletion of the rule's tenant ID that was
@@ -39,14 +46,9 @@ export const ACCESS_RULE = defineRecordKind({
     'settings.audiences',
     'settings.scopes',
   ],
-  parse: shapeValidator({
-    endpoint: 'text',
-    tenant: 'text?',
-    settings: 'object',
-    tenantDeletedAtMs: 'integer?',
-  }),
+  parse: parseRuleValue,
   budget: 10_000,
-  getSubjectTenantId: (_name, { tenant = '' }) => tenant,
+  getSubjectTenantId: (_name, value) => value.tenant ?? '',
 })
 
 type RuleValue = NonNullable<ReturnType<typeof ACCESS_RULE.parse>>
