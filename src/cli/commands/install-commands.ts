@@ -122,7 +122,7 @@ async function uninstall(
 ): Promise<number> {
   const names = agentName === undefined ? SERVER_SERVICE_NAMES : getAgentServiceNames(agentName)
   if (!isDryRun) checkSystemd()
-  const { planUninstall } = await import('#installer/install/service-plan.ts')
+  const { planUninstall } = await import('#installer/install/uninstall-plan.ts')
   const steps = planUninstall(names, machine)
   if (!isDryRun && getDetachedArguments(context) === undefined) {
     const nameFlags = agentName === undefined ? [] : [`--name=${agentName}`]

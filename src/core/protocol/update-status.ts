@@ -2,6 +2,7 @@ import { isStringArray, shapeValidator } from '#std/shape.ts'
 import {
   BUCKET_COUNT,
   FAILURE_MESSAGE_CHARACTERS_MAX,
+  parseBuild,
   UPDATE_GROUP_PATTERN,
   type UpdateFailure,
   type UpdateStatus,
@@ -31,6 +32,12 @@ const statusShape = shapeValidator({
   bucket: 'integer',
   keys: 'list',
   failure: 'object?',
+  build: 'object?',
+  previous: 'object?',
+  on_probation: 'boolean?',
+  check_error: 'text?',
+  failed_checks: 'integer?',
+  rollback_error: 'text?',
 })
 export const parseUpdateFailure = shapeValidator({
   version: 'text',
@@ -50,9 +57,22 @@ export function sanitizeUpdateStatus(json: unknown): UpdateStatus | undefined {
   if (!UPDATE_GROUP_PATTERN.test(group) || bucket < 0 || bucket >= BUCKET_COUNT) return undefined
   const fingerprints = new Set(status.keys.filter((key) => FINGERPRINT.test(key)))
   const keys = [...fingerprints].sort().slice(0, REPORTED_KEYS_MAX)
-  if (status.failure === undefined) return { group, bucket, keys }
-  const failure = sanitizeFailure(status.failure)
-  return failure && { group, bucket, keys, failure }
+  const failure = status.failure && sanitizeFailure(status.failure)
+  if (status.failure !== undefined && failure === undefined) return undefined
+  const details = Object.entries({
+    failure,
+    build: parseBuild(status.build),
+    previous: parseBuild(status.previous),
+    on_probation: status.on_probation,
+    check_error: sanitizeMessage(status.check_error),
+    failed_checks: status.failed_checks,
+    rollback_error: sanitizeMessage(status.rollback_error),
+  }).filter(([, value]) => value !== undefined)
+  return { group, bucket, keys, ...Object.fromEntries(details) }
+}
+
+function sanitizeMessage(message: string | undefined): string | undefined {
+  return message && sanitizeText(message, FAILURE_MESSAGE_CHARACTERS_MAX)
 }
 
 function sanitizeFailure(json: unknown): UpdateFailure | undefined {

@@ -17,6 +17,10 @@ export const UPDATE_GROUP_PATTERN = /^[a-z\d][a-z\d_.-]{0,62}$/
 
 /** Devices can pin different keys, so a build can have several signatures. */
 export const SIGNATURES_MAX = 8
+/** The rollback statements in one offer. */
+export const ROLLBACKS_MAX = 16
+/** For this long after an update, a device restores the previous program if the new one crashes. */
+export const PROBATION_MS = 3_600_000
 export const FAILURE_MESSAGE_CHARACTERS_MAX = 200
 /** Each device has a fixed bucket below this number. */
 export const BUCKET_COUNT = 100
@@ -31,6 +35,14 @@ export interface UpdateOffer {
   readonly percent: number
   /** Changes when the operator asks devices to retry a version that failed on them. */
   readonly attempt: number
+  /** Signed rollback statements (io/release/rollback-statement.ts). Nodes up to 0.6.0 omit them. */
+  readonly rollbacks?: readonly string[]
+}
+
+export interface Build {
+  readonly version: string
+  /** The hash of the bundle or the executable, never that of an archive. */
+  readonly sha256: string
 }
 
 export interface UpdateFailure {
@@ -42,13 +54,28 @@ export interface UpdateFailure {
   readonly message: string
 }
 
-/** What a device with automatic updates reports about itself. */
+/**
+ * What a device with automatic updates reports about itself. Updaters up to 0.6.0 report nothing
+ * below `failure`.
+ */
 export interface UpdateStatus {
   readonly group: string
   readonly bucket: number
   /** The fingerprints of the pinned keys. */
   readonly keys: readonly string[]
   readonly failure?: UpdateFailure | undefined
+  /** The committed program. During a trial, the agent that reports it runs another version. */
+  readonly build?: Build | undefined
+  /** The program that the last update replaced, if the device can return to it. */
+  readonly previous?: Build | undefined
+  /** True during the probation period: the first PROBATION_MS after an update. */
+  readonly on_probation?: boolean | undefined
+  /** Why the last check got no offer. */
+  readonly check_error?: string | undefined
+  /** How many checks in a row have got no offer. */
+  readonly failed_checks?: number | undefined
+  /** Why the device could not carry out a rollback statement that names its build. */
+  readonly rollback_error?: string | undefined
 }
 
 export function validateUpdateGroup(group: string): string | undefined {
@@ -69,14 +96,28 @@ const offerShape = shapeValidator({
   signatures: 'list',
   percent: 'integer',
   attempt: 'integer',
+  rollbacks: 'list?',
 })
 
 export function parseUpdateOffer(json: unknown): UpdateOffer | undefined {
   const offer = offerShape(json)
   if (offer === undefined || !isReleaseVersion(offer.version)) return undefined
-  const { version, signatures, percent, attempt } = offer
-  const isValid = isStringArray(signatures) && signatures.length <= SIGNATURES_MAX
-  return isValid ? { version, signatures, percent, attempt } : undefined
+  const { version, signatures, percent, attempt, rollbacks = [] } = offer
+  if (!isStringArray(signatures) || signatures.length > SIGNATURES_MAX) return undefined
+  if (!isStringArray(rollbacks) || rollbacks.length > ROLLBACKS_MAX) return undefined
+  return { version, signatures, percent, attempt, rollbacks }
+}
+
+const buildShape = shapeValidator({ version: 'text', sha256: 'text' })
+
+/** Copies the known properties of a build, or returns undefined if it is malformed. */
+export function parseBuild(json: unknown): Build | undefined {
+  const { version = '', sha256 = '' } = buildShape(json) ?? {}
+  return isReleaseVersion(version) && isSha256(sha256) ? { version, sha256 } : undefined
+}
+
+export function isSha256(value: unknown): value is string {
+  return typeof value === 'string' && /^[\da-f]{64}$/.test(value)
 }
 
 /** Whether the text is a version such as `1.2.3` or `1.2.3-rc.1`, and so safe in a file name. */

@@ -17,7 +17,7 @@ export const RESERVE_BYTES = 65_536
 export interface UpdateState {
   readonly failure?: UpdateFailure | undefined
   /** Why the last check got no offer. */
-  readonly check_error?: string
+  readonly check_error?: string | undefined
   /** The version that has already waited one check for the agent to connect. */
   readonly deferred?: string | undefined
   /** How many of its tries the offer with this version and attempt has used. */

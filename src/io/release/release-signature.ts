@@ -1,25 +1,14 @@
-import { createPublicKey, type KeyObject } from 'node:crypto'
-import { CompactSign, compactVerify, decodeProtectedHeader } from 'jose'
-import { isReleaseVersion } from '#core/protocol/updates.ts'
+import { createPublicKey } from 'node:crypto'
+import { isReleaseVersion, isSha256 } from '#core/protocol/updates.ts'
 import { CodedError } from '#std/errors.ts'
 import { unquote } from '#std/key-text.ts'
-import { shapeValidator, tryParseJson } from '#std/shape.ts'
+import { shapeValidator } from '#std/shape.ts'
 import { parseJwks } from '../auth/keys/jwks-document.ts'
-import { formatKeyFingerprint, isKeyFingerprint } from '../auth/keys/key-fingerprint.ts'
-import {
-  hashKey,
-  parseJwk,
-  splitPublicPems,
-  type VerificationKey,
-} from '../auth/keys/verification-key.ts'
+import { formatKeyFingerprint } from '../auth/keys/key-fingerprint.ts'
+import { parseJwk, splitPublicPems, type VerificationKey } from '../auth/keys/verification-key.ts'
+import { decodeDocument, isSignedByAny, signDocument, type UpdateKey } from './signed-document.ts'
 
-/**
- * Precedes the JSON in the JWS payload, so that a signature is never a valid JWT. Signatures are
- * public, and one made with a token key would otherwise be an unrestricted access token.
- */
-const PAYLOAD_PREFIX = 'piko release manifest 1\n'
-/** Captures the payload (RFC 7515 §7.1). */
-const COMPACT_JWS = /^[\w-]+\.([\w-]+)\.[\w-]+$/
+const DOCUMENT_TYPE = 'piko release manifest 1'
 export const UPDATE_KEYS_MAX = 8
 
 /** The `platform` of the bundle, which runs wherever Node.js does. */
@@ -32,6 +21,13 @@ export interface ReleaseFile {
   readonly platform: string
   readonly size: number
   readonly sha256: string
+  /** The hash of the executable in an archive. Releases up to 0.6.0 do not sign it. */
+  readonly program_sha256?: string | undefined
+}
+
+/** Returns the hash of the program that a file installs, or undefined if it was not signed. */
+export function getProgramHash(file: Omit<ReleaseFile, 'platform' | 'size'>): string | undefined {
+  return file.name.endsWith('.tar.gz') ? file.program_sha256 : file.sha256
 }
 
 /** The claims that a release signature covers. */
@@ -51,14 +47,8 @@ export interface ReleaseSignature {
 }
 
 /** Signs a manifest with a private key, and returns a compact JWS. */
-export async function signRelease(
-  manifest: ReleaseManifest,
-  { key, algorithm }: { readonly key: KeyObject; readonly algorithm: string },
-): Promise<string> {
-  const kid = formatKeyFingerprint(hashKey(createPublicKey(key)))
-  return new CompactSign(Buffer.from(PAYLOAD_PREFIX + JSON.stringify(manifest)))
-    .setProtectedHeader({ alg: algorithm, kid })
-    .sign(key)
+export async function signRelease(manifest: ReleaseManifest, key: UpdateKey): Promise<string> {
+  return signDocument(DOCUMENT_TYPE, manifest, key)
 }
 
 /**
@@ -93,15 +83,6 @@ export async function verifyRelease(
   )
 }
 
-async function isSignedByAny(jws: string, keys: readonly VerificationKey[]): Promise<boolean> {
-  const results = await Promise.allSettled(
-    keys.map(async ({ key, algorithms }) =>
-      compactVerify(jws, key, { algorithms: [...algorithms] }),
-    ),
-  )
-  return results.some(({ status }) => status === 'fulfilled')
-}
-
 const manifestShape = shapeValidator({
   version: 'text',
   files: 'list',
@@ -113,31 +94,22 @@ const fileShape = shapeValidator({
   platform: 'text',
   size: 'integer',
   sha256: 'text',
+  program_sha256: 'text?',
 })
 
 /** Reads what a signature claims, for a node, which has no key. Undefined if it is malformed. */
 export function decodeUnverifiedSignature(jws: string): ReleaseSignature | undefined {
-  try {
-    const { kid } = decodeProtectedHeader(jws)
-    const payload = Buffer.from(COMPACT_JWS.exec(jws)?.[1] ?? '', 'base64url').toString()
-    if (!payload.startsWith(PAYLOAD_PREFIX)) return undefined
-    const manifest = manifestShape(tryParseJson(payload.slice(PAYLOAD_PREFIX.length)))
-    if (typeof kid !== 'string' || !isKeyFingerprint(kid) || manifest === undefined)
-      return undefined
-    const { version, files, exp } = manifest
-    const isValid =
-      isReleaseVersion(version) &&
-      !Number.isNaN(new Date(exp * 1_000).getTime()) &&
-      files.every(isReleaseFile)
-    return isValid ? { manifest: { ...manifest, files }, keyFingerprint: kid } : undefined
-  } catch {
-    return undefined
-  }
+  const document = decodeDocument(DOCUMENT_TYPE, jws)
+  const manifest = manifestShape(document?.claims)
+  if (document === undefined || manifest === undefined) return undefined
+  const { version, files } = manifest
+  if (!isReleaseVersion(version) || !files.every(isReleaseFile)) return undefined
+  return { manifest: { ...manifest, files }, keyFingerprint: document.keyFingerprint }
 }
 
 function isReleaseFile(value: unknown): value is ReleaseFile {
   const { name = '', size = 0, sha256 = '' } = fileShape(value) ?? {}
-  return /^piko_[\w.-]{1,100}$/.test(name) && size > 0 && /^[\da-f]{64}$/.test(sha256)
+  return /^piko_[\w.-]{1,100}$/.test(name) && size > 0 && isSha256(sha256)
 }
 
 /** Parses public keys in PEM, or a key set. Errors contain no key material. */

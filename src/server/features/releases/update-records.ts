@@ -3,6 +3,7 @@ import {
   type ReleaseManifest,
   type ReleaseSignature,
 } from '#io/release/release-signature.ts'
+import { decodeUnverifiedRollback, type SignedRollback } from '#io/release/rollback-statement.ts'
 import { shapeValidator } from '#std/shape.ts'
 import { defineRecordKind } from '../../state/records/record-kind.ts'
 import type { RecordStore } from '../../state/records/record-store.ts'
@@ -11,6 +12,13 @@ import type { RecordStore } from '../../state/records/record-store.ts'
 export const RELEASE_SIGNATURE = defineRecordKind({
   name: 'release-signature',
   // The audit log shows `endsAtMs` as the expiry, because the record outlives the signature.
+  parse: shapeValidator({ jws: 'text', endsAtMs: 'integer?' }),
+  budget: 256,
+})
+
+/** A signed rollback statement, keyed by `<version>/<key fingerprint>`. */
+export const RELEASE_ROLLBACK = defineRecordKind({
+  name: 'release-rollback',
   parse: shapeValidator({ jws: 'text', endsAtMs: 'integer?' }),
   budget: 256,
 })
@@ -54,6 +62,22 @@ export function listSignatures(records: RecordStore, version?: string): Publishe
     .toSorted((a, b) => b.manifest.exp - a.manifest.exp)
 }
 
-export function isExpired({ exp }: ReleaseManifest): boolean {
+export interface PublishedRollback extends SignedRollback {
+  readonly recordKey: string
+  readonly jws: string
+}
+
+/** Lists the rollback statements, with the latest expiry first. */
+export function listRollbacks(records: RecordStore): PublishedRollback[] {
+  return records
+    .list(RELEASE_ROLLBACK)
+    .flatMap(({ key, value: { jws } }) => {
+      const rollback = decodeUnverifiedRollback(jws)
+      return rollback === undefined ? [] : [{ ...rollback, recordKey: key, jws }]
+    })
+    .toSorted((a, b) => b.statement.exp - a.statement.exp)
+}
+
+export function isExpired({ exp }: Pick<ReleaseManifest, 'exp'>): boolean {
   return exp * 1_000 <= Date.now()
 }

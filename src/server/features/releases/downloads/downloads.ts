@@ -15,7 +15,7 @@ import { type ProgramFile, ProgramFiles } from './program-files.ts'
 import { SERVED_BUILD_CALL, type ServedBuild } from '../served-build.ts'
 import { CHECKSUMS_FILE, getDownloadUrl } from './settings.ts'
 import { buildUpdateOffer } from '../update-offer.ts'
-import { RELEASE_SIGNATURE, ROLLOUT } from '../update-records.ts'
+import { RELEASE_ROLLBACK, RELEASE_SIGNATURE, ROLLOUT } from '../update-records.ts'
 
 const COMMON_HEADERS = { 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' } as const
 const TEXT_HEADERS = { ...COMMON_HEADERS, 'content-type': 'text/plain; charset=utf-8' } as const
@@ -149,7 +149,7 @@ export const downloads = defineFeature({
     const route = new Downloads(node)
     return {
       downloads: route,
-      recordKinds: [RELEASE_SIGNATURE, ROLLOUT],
+      recordKinds: [RELEASE_SIGNATURE, RELEASE_ROLLBACK, ROLLOUT],
       handlers: [createCallHandler(SERVED_BUILD_CALL, async () => route.describeBuild())],
       reload: (config) => void (route.config = config),
     }
