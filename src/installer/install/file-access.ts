@@ -1,6 +1,6 @@
 import { dirname, join, resolve } from 'node:path'
 import { UsageError } from '#io/command/usage.ts'
-import { commandStep, isWritableThroughAcl, type Machine, type Step } from './machine.ts'
+import { commandStep, type Machine, type Step } from './machine.ts'
 
 /**
  * The files a service needs. The service uses its configuration in place, so that there is only one
@@ -85,17 +85,6 @@ function findPrivateAncestor(path: string, machine: Machine): string | undefined
 
 export function isVisibleToServices(path: string, machine: Machine): boolean {
   return !isHiddenBySandbox(path) && findPrivateAncestor(path, machine) === undefined
-}
-
-/** Whether only root can change or replace the file. */
-export function isWritableOnlyByRoot(path: string, machine: Machine): boolean {
-  return [path, ...getAncestors(path)].every((entry) => {
-    const { mode = 0, uid = 0, gid = 0 } = machine.stat(entry) ?? {}
-    // The group cannot replace root's entries in a sticky directory, such as /nix/store.
-    const isSticky = entry !== path && (mode & 0o1000) !== 0
-    if (!isSticky && isWritableThroughAcl(entry, machine)) return false
-    return uid === 0 && (mode & (gid === 0 || isSticky ? 0o002 : 0o022)) === 0
-  })
 }
 
 /** Whether the user owns the directory and all of its direct entries. */

@@ -1,13 +1,20 @@
 import { spawnSync } from 'node:child_process'
-import { readdirSync, readFileSync, realpathSync, statSync } from 'node:fs'
+import { lstatSync, readdirSync, readFileSync, readlinkSync, realpathSync, statSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
+
+interface Metadata extends Readonly<Record<'mode' | 'uid' | 'gid' | 'ino', number>> {
+  /** Set for a symlink. */
+  readonly target?: string | undefined
+}
 
 /** Read-only access to a machine's file system, for planning an installation. */
 export interface Machine {
   /**
    * Returns a file's metadata, following symlinks, or undefined if the file does not exist.
    */
-  stat(path: string): Readonly<Record<'mode' | 'uid' | 'gid' | 'ino', number>> | undefined
+  stat(path: string): Metadata | undefined
+  /** Like `stat`, but describes a symlink itself. A machine without symlinks can omit it. */
+  lstat?(path: string): Metadata | undefined
   /** Whether a file has an ACL. Its group bits are then a mask for any user or group (acl(5)). */
   hasAcl?(path: string): boolean
   /** Resolves symlinks to give an absolute path. The trailing components need not exist. */
@@ -20,6 +27,11 @@ export interface Machine {
 
 export const LOCAL_MACHINE: Machine = {
   stat: (path) => tryOrUndefined(() => statSync(path)),
+  lstat: (path) =>
+    tryOrUndefined(() => {
+      const stats = lstatSync(path)
+      return stats.isSymbolicLink() ? Object.assign(stats, { target: readlinkSync(path) }) : stats
+    }),
   // Node cannot read extended attributes. In the mode that ls prints, "+" marks an ACL.
   hasAcl: (path) => String(spawnSync('ls', ['-ldL', '--', path]).stdout)[10] === '+',
   realPath: (path) =>
@@ -27,11 +39,6 @@ export const LOCAL_MACHINE: Machine = {
     join(LOCAL_MACHINE.realPath(dirname(path)), basename(path)),
   list: (directory) => tryOrUndefined(() => readdirSync(directory)) ?? [],
   read: (path) => tryOrUndefined(() => readFileSync(path)),
-}
-
-/** Whether an ACL may give write access to someone whom the file's owner and group do not show. */
-export function isWritableThroughAcl(path: string, machine: Machine): boolean {
-  return ((machine.stat(path)?.mode ?? 0) & 0o020) !== 0 && machine.hasAcl?.(path) === true
 }
 
 function tryOrUndefined<Result>(call: () => Result): Result | undefined {

@@ -1,9 +1,10 @@
 import { dirname, join } from 'node:path'
 import { UsageError } from '#io/command/usage.ts'
-import { isVisibleToServices, isWritableOnlyByRoot } from './file-access.ts'
+import { isVisibleToServices } from './file-access.ts'
 import { getSlots } from './installation.ts'
 import { commandStep, type Machine, type Step } from './machine.ts'
 import type { ServiceNames } from './service-names.ts'
+import { findUntrustedEntry } from './trusted-files.ts'
 import { LIB_DIR, PROGRAM_PATH, UNIT_DIR } from './unit-file.ts'
 
 const COPY = ['install', '-D', '-m', '755'] as const
@@ -57,7 +58,7 @@ export function planSharedProgram(
   if (isReadable && machine.realPath(PROGRAM_PATH) === file) return { steps, notes: [] }
   const needsLauncher = node !== undefined && findSystemNode(node, machine) === undefined
   // A link in root's PATH would give root to whoever can write to its target.
-  const canLink = isReadable && isWritableOnlyByRoot(file, machine)
+  const canLink = isReadable && findUntrustedEntry(file, machine) === undefined
   const isFromNpm = file.includes('/lib/node_modules/')
   const command = isFromNpm && canLink ? ['ln', '-sf', file] : [...COPY, join(programDir, 'piko')]
   const reason = isReadable
@@ -156,5 +157,5 @@ function listNonSystemLibraries(machine: Machine): string[] {
 }
 
 function isSafeForServices(path: string, machine: Machine): boolean {
-  return isVisibleToServices(path, machine) && isWritableOnlyByRoot(path, machine)
+  return isVisibleToServices(path, machine) && findUntrustedEntry(path, machine) === undefined
 }

@@ -13,7 +13,7 @@ import type { Machine } from './machine.ts'
 import { AGENT_SCHEMAS, type InstallInvocation } from './read-service.ts'
 import type { Service } from './service-plan.ts'
 import {
-  findReplaceableDirectory,
+  findUntrustedEntry,
   getNonServiceWriters,
   isTrustedPath,
   readSmallFile,
@@ -70,11 +70,11 @@ export function readUpdates(
 }
 
 function checkProgramDirectory(machine: Machine): void {
-  const path = findReplaceableDirectory(LIB_DIR, machine)
+  const path = findUntrustedEntry(LIB_DIR, machine)
   if (path === undefined) return
   throw new UsageError(
     `updates run ${LIB_DIR} as root, but other users can write to ${path}; run ` +
-      `"chown root" and "chmod go-w" on that directory, or use --update-key none`,
+      `"chown -h root" and "chmod go-w" on that path, or use --update-key none`,
   )
 }
 

@@ -1,14 +1,7 @@
-import {
-  closeSync,
-  constants,
-  fstatSync,
-  lstatSync,
-  openSync,
-  readFileSync,
-  readlinkSync,
-} from 'node:fs'
+import { closeSync, constants, fstatSync, openSync, readFileSync } from 'node:fs'
 import { dirname, isAbsolute, join } from 'node:path'
-import { isWritableThroughAcl, LOCAL_MACHINE, type Machine } from './machine.ts'
+import { LOCAL_MACHINE, type Machine } from './machine.ts'
+import { LIB_DIR } from './unit-file.ts'
 
 const FILE_BYTES_MAX = 16 * 2 ** 20
 /** Linux's own limit (path_resolution(7)). */
@@ -19,7 +12,21 @@ const [DYNAMIC_ID_MIN, DYNAMIC_ID_MAX] = [61_184, 65_519]
 /** The users and groups that may have write access to a file. */
 export type Writers = Readonly<Record<'hasUser' | 'hasGroup', (id: number) => boolean>>
 
-export const ONLY_ROOT: Writers = { hasUser: (uid) => uid === 0, hasGroup: (gid) => gid === 0 }
+export const ONLY_ROOT = getRootWriters(LOCAL_MACHINE)
+
+/**
+ * Returns root and its group. A group without members also counts if the programs' directory or a
+ * parent belongs to it, as /usr/local may to Debian's staff. Other empty groups do not count,
+ * because a unit or a setgid program can give a process any group.
+ */
+export function getRootWriters(machine: Machine): Writers {
+  const ownsPrograms = (gid: number): boolean =>
+    ['/usr/local', dirname(LIB_DIR), LIB_DIR].some((path) => machine.stat(path)?.gid === gid)
+  return {
+    hasUser: (uid) => uid === 0,
+    hasGroup: (gid) => gid === 0 || (ownsPrograms(gid) && isEmptyGroup(gid, machine)),
+  }
+}
 
 /** Returns everyone but the users of Piko's services, and their groups. */
 export function getNonServiceWriters(machine: Machine): Writers {
@@ -35,46 +42,66 @@ export function getNonServiceWriters(machine: Machine): Writers {
   return { hasUser: excludeServices('/etc/passwd'), hasGroup: excludeServices('/etc/group') }
 }
 
+interface TrustOptions {
+  readonly writers?: Writers
+  /**
+   * Accepts a path in a directory like /tmp. That is safe only for immediate use, because anyone
+   * can recreate the path after a cleanup.
+   */
+  readonly allowsTemporary?: boolean
+}
+
 /**
- * Whether an absolute path exists, and only `writers` can change what it contains. Checks every
- * directory and symlink on the way, from the top, so that nobody else can change the answer later.
+ * Returns the first directory, symlink or file on an absolute path through which someone other than
+ * the writers (by default, root) could change or create what the path contains. Checks from the
+ * top, so that nobody else can change the answer later.
  */
-export function isTrustedPath(path: string, writers: Writers): boolean {
+export function findUntrustedEntry(
+  path: string,
+  machine: Machine,
+  { writers = getRootWriters(machine), allowsTemporary = false }: TrustOptions = {},
+): string | undefined {
+  const isShared = (entry: string): boolean => isWritableByOthers(entry, writers, machine)
   const names = path.split('/')
   let [directory, symlinkCount] = ['/', 0]
   for (let name = names.shift(); name !== undefined; name = names.shift()) {
     const entry = join(directory, name)
-    const stats = lstatSync(entry, { throwIfNoEntry: false })
-    if (stats === undefined || !writers.hasUser(stats.uid)) return false
-    if (stats.isSymbolicLink()) {
-      if (++symlinkCount > SYMLINKS_MAX) return false
-      const target = readlinkSync(entry)
-      names.unshift(...target.split('/'))
-      if (isAbsolute(target)) directory = '/'
+    const stats = machine.lstat ? machine.lstat(entry) : machine.stat(entry)
+    if (stats === undefined) {
+      if (isShared(directory)) return directory
+    } else if (!writers.hasUser(stats.uid)) {
+      return entry
+    } else if (stats.target !== undefined) {
+      if (++symlinkCount > SYMLINKS_MAX) return entry
+      names.unshift(...stats.target.split('/'))
+      if (isAbsolute(stats.target)) directory = '/'
       continue
+    } else {
+      // In a sticky directory, such as /nix/store, users can replace only their own entries.
+      const isSticky = (stats.mode & 0o1000) !== 0
+      const protectsEntries = isSticky && (allowsTemporary || (stats.mode & 0o002) === 0)
+      if (!protectsEntries && isShared(entry)) return entry
     }
-    // In a sticky directory, such as /tmp, users can replace only their own entries.
-    const isSticky = stats.isDirectory() && (stats.mode & 0o1000) !== 0
-    if (!isSticky && (stats.mode & (writers.hasGroup(stats.gid) ? 0o002 : 0o022)) !== 0)
-      return false
-    if (!isSticky && isWritableThroughAcl(entry, LOCAL_MACHINE)) return false
     directory = entry
   }
-  return true
+  return isShared(directory) ? directory : undefined
 }
 
-/** Returns the directory, or an ancestor, that a user other than root can write to. */
-export function findReplaceableDirectory(path: string, machine: Machine): string | undefined {
-  if (path === '/') return undefined
-  const { uid = 0, gid = 0, mode = 0 } = machine.stat(path) ?? {}
-  const mask = gid === 0 || isEmptyGroup(gid, machine) ? 0o002 : 0o022
-  if (uid !== 0 || (mode & mask) !== 0 || isWritableThroughAcl(path, machine)) return path
-  return [...new Set([dirname(path), dirname(machine.realPath(path))])]
-    .map((parent) => findReplaceableDirectory(parent, machine))
-    .find((found) => found !== undefined)
+/** Whether a file on this machine exists, and is safe to read now. */
+export function isTrustedPath(path: string, writers: Writers): boolean {
+  return (
+    findUntrustedEntry(path, LOCAL_MACHINE, { writers, allowsTemporary: true }) === undefined &&
+    LOCAL_MACHINE.stat(`/${path}`) !== undefined
+  )
 }
 
-/** Whether a local group has no member but root, like Debian's staff, which may own /usr/local. */
+function isWritableByOthers(path: string, writers: Writers, machine: Machine): boolean {
+  const { mode = 0, gid = 0 } = machine.stat(path) ?? {}
+  if ((mode & 0o002) !== 0) return true
+  return (mode & 0o020) !== 0 && (!writers.hasGroup(gid) || machine.hasAcl?.(path) === true)
+}
+
+/** Whether a local group has no member but root. */
 function isEmptyGroup(gid: number, machine: Machine): boolean {
   const readRows = (file: string): string[][] =>
     String(machine.read(file) ?? '')
