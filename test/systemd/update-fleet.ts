@@ -29,8 +29,8 @@ export class Fleet {
   private readonly hosts: Host[] = []
   private stopShared: () => Promise<void>
 
-  /** `downloads` is a directory with the release's files. */
-  async start(downloads: string): Promise<void> {
+  /** `downloads` is a directory with the release's files. By default, only the bundle is served. */
+  async start(downloads?: string): Promise<void> {
     makeNetwork()
     let pebble: Pebble
     this.stopShared = await startShared(async () => {
@@ -40,17 +40,19 @@ export class Fleet {
     this.rootPem = pebble.rootPem
     this.server = new Host('node')
     this.server.copy(pebble.directoryCa, '/etc/pebble.pem')
-    this.server.copy(downloads, '/srv/downloads')
+    if (downloads !== undefined) this.server.copy(downloads, '/srv/downloads')
+    const directory = downloads === undefined ? '' : '/srv/downloads'
     await this.boot(this.server, NEW_VERSION)
-    await this.server.must(`chmod -R a+rX /etc/pebble.pem /srv/downloads
+    await this.server.must(`chmod -R a+rX /etc/pebble.pem ${directory}
       /opt/piko init --domain ${DOMAIN} --email ops@example.com \
         --acme.directory ${pebble.directory} --acme.root-cas /etc/pebble.pem
-      /opt/piko install server --config.path piko/server.yaml --downloads.dir /srv/downloads`)
+      /opt/piko install server --config.path piko/server.yaml \
+        ${directory && `--downloads.dir ${directory}`}`)
     await this.admin(`mkdir public
       for key in update other next; do
         piko key generate $key.pem --public-key-file public/$key.pub
       done
-      piko release sign /srv/downloads --key-file update.pem > piko.sig
+      piko release sign ${directory} --key-file update.pem > piko.sig
       piko release publish piko.sig
       piko rollout set default --percent 100
       piko join-key create --names '*' --uses 99 > public/join-key
@@ -58,6 +60,11 @@ export class Fleet {
     await eventually(async () =>
       this.server.must(`curl -sS --cacert /etc/ca.pem https://${DOMAIN}`),
     )
+  }
+
+  async upgradeNode(version: string): Promise<void> {
+    this.server.save('/opt/piko', buildVersion(version))
+    await this.server.must('node /opt/piko install server --config.path piko/server.yaml')
   }
 
   async stop(): Promise<void> {

@@ -216,8 +216,8 @@ const upgradeCommand = definePlainCommand({
   description:
     'Downloads the version that the server offers, and restarts the agent with the same ' +
     'settings. If the agent pins a key, the build must be signed with it; otherwise the command ' +
-    'trusts the server. It never installs an older version, and rolls back one that crashes or ' +
-    'does not reconnect. Requires root, and an agent that "piko install" installed.',
+    'trusts the server. It rolls back a version that crashes or does not reconnect, and installs ' +
+    'an older one only for a signed rollback statement. Requires root, and an agent that "piko install" installed.',
   examples: ['piko upgrade', 'piko upgrade --name shop --check'],
   flags: section({
     name: text({
@@ -228,6 +228,9 @@ const upgradeCommand = definePlainCommand({
     check: flag({ basic: true, help: 'Print the available version without changing anything.' }),
     automatic: flag({
       help: 'Follow the rollout and skip a version that failed here, as the update timer does.',
+    }),
+    probation: flag({
+      help: 'Restore the previous program if an update keeps crashing. systemd runs this.',
     }),
     pinnedNode: flag({
       help: 'Print the Node.js version and hashes that this build pins, as JSON.',
@@ -247,8 +250,14 @@ const upgradeCommand = definePlainCommand({
     checkSystemd()
     const name = givenName || findOnlyAgent()
     const names = getAgentServiceNames(name)
-    if (!isCheck && getDetachedArguments(context) === undefined)
-      return runDetached(['upgrade', `--name=${name}`, `--automatic=${isAutomatic}`], [], context)
+    if (!isCheck && getDetachedArguments(context) === undefined) {
+      const mode = flags.probation ? '--probation' : `--automatic=${isAutomatic}`
+      return runDetached(['upgrade', `--name=${name}`, mode], [], context)
+    }
+    if (flags.probation && !isCheck) {
+      const { checkProbation } = await import('#installer/upgrade/check-probation.ts')
+      return checkProbation(names, context)
+    }
     const { runUpgrade } = await import('#installer/upgrade/run-upgrade.ts')
     return runUpgrade(names, { isCheck, isAutomatic }, context)
   },

@@ -8,6 +8,7 @@ import type { InstallPlan, Service } from './service-plan.ts'
 import { applySteps, readDisconnected } from './systemd.ts'
 import { recoverTrial } from './trial-guard.ts'
 import { describeUpdates } from './update-settings.ts'
+import { saveUpdateState } from './update-state.ts'
 
 /** Installs a service, and reports the result. Returns the exit code. */
 export async function applyInstall(
@@ -26,6 +27,7 @@ This continues if you are disconnected. Result: journalctl -t ${JOURNAL_TAG}\n`)
   const restart = { endpointId: listenerChange?.added, optionalEndpoints, ignoresRefusal }
   const { outcome, isCommitted } = await runTrial({ names, plan, restart }, context)
   if (!isCommitted) return ExitCode.failure
+  saveUpdateState(names)
   if (outcome === 'ready') {
     context.print(formatSuccess(service, plan))
     return ExitCode.ok

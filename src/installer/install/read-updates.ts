@@ -61,6 +61,9 @@ export function readUpdates(
     version: VERSION,
     keys,
     retired_keys: retiredKeys,
+    refused_builds: installed?.refused_builds,
+    // Other keys may belong to a fleet with other versions.
+    highest_version: keys === installed?.keys ? installed.highest_version : undefined,
     group: config.updateGroup,
     interval_s: Math.ceil(config.updateIntervalMs / 1_000),
     node_mirror: (hasPinnedNode && env['PIKO_NODE_MIRROR']) || installed?.node_mirror,

@@ -196,6 +196,11 @@ export async function isHung(unit: string): Promise<boolean> {
   return true
 }
 
+/** Whether the unit is down. With Restart=always, that happens only if someone stops it. */
+export function isStopped(unit: string): boolean {
+  return /^(dead|failed)$/.test(getUnitState(unit)['SubState'] ?? '')
+}
+
 /** Whether someone has stopped the unit. During a restart, it is `dead` only for a moment. */
 export async function wasStopped(unit: string): Promise<boolean> {
   const isIn = (state: string): boolean => getUnitState(unit)['SubState'] === state

@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import { formatKeyFingerprint } from '#io/auth/keys/key-fingerprint.ts'
 import { parseUpdateKeys } from '#io/release/release-signature.ts'
+import { isNewerVersion } from '#io/release/version-order.ts'
 import { shapeValidator, tryParseJson } from '#std/shape.ts'
 import type { Slot } from './installation.ts'
 import type { Machine } from './machine.ts'
@@ -9,6 +10,7 @@ import type { Machine } from './machine.ts'
 export const UPDATE_SETTINGS_FILE = 'updates.json'
 
 const RETIRED_KEYS_MAX = 256
+const REFUSED_BUILDS_MAX = 1_024
 
 export interface UpdateSettings {
   /** The version of the slot's program, below which nothing is installed. */
@@ -17,6 +19,10 @@ export interface UpdateSettings {
   readonly keys: string
   /** The fingerprints of the keys that releases have unpinned. */
   readonly retired_keys: readonly unknown[]
+  /** The hashes of the programs that a rollback statement took back. */
+  readonly refused_builds?: readonly unknown[] | undefined
+  /** The version from which the device last returned to a previous program, if that is higher. */
+  readonly highest_version?: string | undefined
   readonly group: string
   readonly interval_s: number
   /** The npm registry from which install.sh downloaded the agent's Node.js, if it did. */
@@ -29,6 +35,8 @@ const settingsShape = shapeValidator({
   version: 'text',
   keys: 'text',
   retired_keys: 'list',
+  refused_builds: 'list?',
+  highest_version: 'text?',
   group: 'text',
   interval_s: 'integer',
   node_mirror: 'text?',
@@ -60,6 +68,22 @@ export function rotateKeys(settings: UpdateSettings, keys: string): UpdateSettin
     (key) => !pinned.has(key),
   )
   return { ...settings, keys, retired_keys: retired.slice(-RETIRED_KEYS_MAX) }
+}
+
+/** Returns the highest version that the device has had. */
+export function getHighestVersion({ version, highest_version = version }: UpdateSettings): string {
+  return isNewerVersion(highest_version, version) ? highest_version : version
+}
+
+export function isRefusedBuild(settings: UpdateSettings | undefined, sha256: string): boolean {
+  return settings?.refused_builds?.includes(sha256) === true
+}
+
+/** Returns the same object if it already refuses all of these programs. */
+export function refuseBuilds(settings: UpdateSettings, hashes: readonly string[]): UpdateSettings {
+  if (hashes.every((sha256) => isRefusedBuild(settings, sha256))) return settings
+  const refused = new Set([...(settings.refused_builds ?? []), ...hashes])
+  return { ...settings, refused_builds: [...refused].slice(-REFUSED_BUILDS_MAX) }
 }
 
 export function describeUpdates(settings: UpdateSettings): string {

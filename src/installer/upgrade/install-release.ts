@@ -1,19 +1,23 @@
 import { spawnSync } from 'node:child_process'
-import { statSync } from 'node:fs'
+import { rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { DOWNLOAD_PATH } from '#io/net/http/port-routes.ts'
 import type { CommandContext } from '#io/command/command.ts'
+import { isNewerVersion } from '#io/release/version-order.ts'
 import { readVersion } from '../install/describe-upgrade.ts'
 import { LOCAL_MACHINE as machine } from '../install/machine.ts'
+import { hashProgram, planKeepProgram } from '../install/previous-program.ts'
+import { getProbationPaths } from '../install/probation-plan.ts'
 import { runTrial, type TrialResult } from '../install/run-trial.ts'
 import { getInstanceName } from '../install/service-names.ts'
 import { applySteps, RECONNECT_TIMEOUT_MS } from '../install/systemd.ts'
 import { ROOT_PATH } from '../install/unit-file.ts'
+import { isRefusedBuild } from '../install/update-settings.ts'
 import { getUpdatePaths } from '../install/update-state.ts'
 import type { Endpoints } from '#io/systemd/service-status.ts'
 import { checkSpace } from './check-space.ts'
 import { downloadFile } from './download-file.ts'
-import { type Release, selectRelease } from './select-release.ts'
+import { checkNotTakenBack, type Release, selectRelease } from './select-release.ts'
 import { describeFailure, UpgradeError } from './upgrade-error.ts'
 import { upgradeNode } from './upgrade-node.ts'
 import { planUpgrade, type UpgradePlan } from './upgrade-plan.ts'
@@ -21,6 +25,8 @@ import type { UpgradeTarget } from './upgrade-target.ts'
 
 const SELF_CHECK_TIMEOUT_MS = 150_000
 const SELF_CHECK_TRIES = 3
+/** The updaters of this version and earlier ones would not refuse the build that they replaced. */
+const LAST_VERSION_WITHOUT_ROLLBACK = '0.6.0'
 
 /** Downloads a release into the unused slot, and tests it. Does not affect the running agent. */
 export async function stageRelease(
@@ -29,7 +35,7 @@ export async function stageRelease(
   context: CommandContext,
 ): Promise<UpgradePlan> {
   const { names, client, next } = target
-  const { file, version } = release
+  const { file, version, settings } = release
   const directory = join(getUpdatePaths(names).downloads, 'piko')
   const partial = statSync(join(directory, file.sha256), { throwIfNoEntry: false })
   checkSpace(target, Math.max(0, (file.size ?? 0) - (partial?.size ?? 0)))
@@ -39,11 +45,15 @@ export async function stageRelease(
     file: { ...file, urlPath, digest: file.sha256 },
     directory,
   })
-  const plan = planUpgrade(target, { ...release, path }, machine)
+  const plan = planUpgrade(target, { source: { path, name: file.name }, settings }, machine)
   checkSpace(target)
   applySteps(plan.prepare)
-  const command = [join(next.programDir, 'piko')]
-  const reportedVersion = readVersion({ command, unitText: plan.unitText })?.split(' ')[0]
+  const program = join(next.programDir, 'piko')
+  // Older signatures have the hash of an archive, but not of the program in it.
+  checkNotTakenBack(settings, { version, sha256: hashProgram(program) })
+  const reportedVersion = readVersion({ command: [program], unitText: plan.unitText })?.split(
+    ' ',
+  )[0]
   if (reportedVersion === undefined)
     throw new UpgradeError('self-check', `${file.name} does not run on this machine`)
   if (reportedVersion !== version)
@@ -86,6 +96,17 @@ async function checkUpdater(target: UpgradeTarget): Promise<void> {
     const cause = error ?? (stderr.trim() || undefined)
     throw new UpgradeError('self-check', 'the new version cannot check for updates', { cause })
   }
+}
+
+/** Keeps the installed program in the staged slot, if the device may later return to it. */
+export function keepInstalledProgram(target: UpgradeTarget, attempt: number): void {
+  const { names, version, settings, previous, next } = target
+  if (settings === undefined || !isNewerVersion(version, LAST_VERSION_WITHOUT_ROLLBACK)) return
+  const build = { version, sha256: hashProgram(join(previous.programDir, 'piko')) }
+  if (isRefusedBuild(settings, build.sha256)) return
+  const probation = { started_at_ms: Date.now(), attempt }
+  rmSync(getProbationPaths(names).crashes, { force: true })
+  applySteps(planKeepProgram({ from: previous, to: next }, { build, probation }, machine))
 }
 
 /** Restarts the agent from the staged slot. Rejects after a rollback. */

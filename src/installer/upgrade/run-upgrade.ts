@@ -4,28 +4,26 @@ import { describeError } from '#std/errors.ts'
 import { escapeControls } from '#std/terminal-text.ts'
 import type { CommandContext } from '#io/command/command.ts'
 import { ExitCode } from '#io/command/exit-code.ts'
-import { readVersion } from '../install/describe-upgrade.ts'
-import { getSlots } from '../install/installation.ts'
-import { isNewerVersion } from '#io/release/version-order.ts'
 import { commandStep, LOCAL_MACHINE as machine } from '../install/machine.ts'
-import { planSharedUpgrade } from '../install/program-plan.ts'
+import { getPreviousPaths } from '../install/previous-program.ts'
+import { planProbation } from '../install/probation-plan.ts'
 import { JOURNAL_TAG, withJournal } from '../install/run-detached.ts'
 import { STATUS_TEXTS } from '../install/run-trial.ts'
 import type { ServiceNames } from '../install/service-names.ts'
-import { applySteps, getUnitState, waitForTunnels } from '../install/systemd.ts'
+import { applySteps, getUnitState, isStopped, waitForTunnels } from '../install/systemd.ts'
 import { recoverTrial } from '../install/trial-guard.ts'
-import { PROGRAM_PATH } from '../install/unit-file.ts'
-import { readUpdateSettings } from '../install/update-settings.ts'
 import {
-  buildUpdateStatus,
   getUpdatePaths,
+  readBucket,
   readUpdateState,
+  saveUpdateState,
   type UpdateState,
-  writeUpdateState,
 } from '../install/update-state.ts'
 import { UsageError } from '#io/command/usage.ts'
+import { applyRollbacks } from './apply-rollbacks.ts'
 import { checkRestart } from './check-restart.ts'
-import { activateRelease, stageRelease } from './install-release.ts'
+import { cleanUp } from './clean-up.ts'
+import { activateRelease, keepInstalledProgram, stageRelease } from './install-release.ts'
 import { countTries, type Decision, decideUpgrade, selectRelease } from './select-release.ts'
 import {
   classifyFailure,
@@ -78,26 +76,21 @@ async function recordCheck<Result>(
   try {
     return await step()
   } catch (error) {
-    const state = readUpdateState(names, '0.0.0', machine)
-    saveState(names, { ...state, check_error: describeFailure(error).message })
+    const { failed_checks: count = 0 } = readUpdateState(names, '0.0.0', machine)
+    const { message } = describeFailure(error)
+    saveUpdateState(names, { check_error: message, failed_checks: count + 1 })
     throw error
   }
-}
-
-/** Publishes the state, with the keys of the slot that is committed now. */
-function saveState(names: ServiceNames, state: UpdateState): void {
-  const settings = readUpdateSettings(getSlots(names, machine).previous, machine)
-  if (settings === undefined) return
-  writeUpdateState(names, { ...buildUpdateStatus(names, settings, machine), ...state }, machine)
 }
 
 /**
  * One run of the updater. No downloaded code runs until its signature and hash are verified.
  *
- *     offer ─▶ signature ─▶ download ─▶ hash ─▶ self-check ─▶ trial ─▶ commit or rollback
+ *     offer ─▶ signature ─▶ download ─▶ hash ─▶ self-check ─▶ trial ─▶ commit ─▶ probation
+ *       └────▶ rollback statement ─▶ the previous program ──▶ trial ─▶ commit
  */
 class Upgrade {
-  private readonly target: UpgradeTarget
+  private target: UpgradeTarget
   private readonly isAutomatic: boolean
   private readonly context: CommandContext
   /** The state before this run. */
@@ -120,38 +113,41 @@ class Upgrade {
 
   async run(): Promise<number> {
     const { names, version } = this.target
-    this.cleanUp(version)
+    const { isAutomatic, context } = this
+    cleanUp(names, { version }, context)
     applySteps([commandStep('mkdir', '-p', getUpdatePaths(names).directory)])
-    saveState(names, this.state)
+    applySteps(planProbation(names, Date.now(), machine))
     const { offer, decision, summary } = await recordCheck(names, async () => this.fetchDecision())
-    this.context.print(summary)
+    saveUpdateState(names, { check_error: undefined, failed_checks: undefined })
+    const { target, outcome } = await applyRollbacks(this.target, { offer, isAutomatic }, context)
+    if (outcome === 'returned') return ExitCode.ok
+    this.target = target
+    context.print(summary)
     if (decision !== 'upgrade') {
       if (decision === 'current') this.removeDownloads()
       if (decision === 'failed') this.reportInterruptions(offer)
-      return decision === 'older' && !this.isAutomatic ? ExitCode.failure : ExitCode.ok
+      const isFailure = outcome === 'failed' || (decision === 'older' && !isAutomatic)
+      return isFailure ? ExitCode.failure : ExitCode.ok
     }
     const installedVersion = await this.install(offer).catch((error: unknown) => {
       this.recordFailure(offer, error)
       throw error
     })
-    this.cleanUp(installedVersion)
+    applySteps(planProbation(names, Date.now(), machine))
+    cleanUp(names, { version: installedVersion }, context)
     return ExitCode.ok
   }
 
   private async fetchDecision() {
     const { names, version, client, settings } = this.target
     const offer = await client.fetchOffer(settings?.group)
-    const bucket = this.isAutomatic
-      ? settings && buildUpdateStatus(names, settings, machine).bucket
-      : undefined
+    const bucket = this.isAutomatic ? readBucket(names, machine) : undefined
     let decision: Decision | 'stopped' = decideUpgrade(offer, {
       version,
       bucket,
       state: this.state,
     })
-    // With Restart=always, a service reaches these states only if someone stops it.
-    const isStopped = /^(dead|failed)$/.test(getUnitState(names.unit)['SubState'] ?? '')
-    if (decision === 'upgrade' && this.isAutomatic && isStopped) decision = 'stopped'
+    if (decision === 'upgrade' && this.isAutomatic && isStopped(names.unit)) decision = 'stopped'
     const verdict = DECISION_TEXTS[decision]
     const summary = `${names.unit} has ${version}. The server's ${offer.version} ${verdict}.\n`
     return { offer, decision, summary }
@@ -185,18 +181,23 @@ class Upgrade {
     if (hasTunnel || keepsRunning) checkRestart(target)
     if (!hasTunnel && this.isAutomatic && keepsRunning && this.state.deferred !== version) {
       // A trial without tunnels cannot show that the new version connects.
-      saveState(target.names, { ...this.state, deferred: version })
+      saveUpdateState(target.names, { deferred: version })
       context.print('The agent has no tunnel, so the update waits until the next check.\n')
       return target.version
     }
     // The try is counted in advance, in case the new version takes the machine down.
     const count = countTries(offer, this.state) + TRIES_BY_REASON.interrupted
-    saveState(target.names, { tries: { version, attempt, count } })
+    saveUpdateState(target.names, {
+      failure: undefined,
+      deferred: undefined,
+      tries: { version, attempt, count },
+    })
+    keepInstalledProgram(target, attempt)
     context.print(`Restarting ${target.names.unit}.\n`)
     this.hasRestarted = true
     const { outcome } = await activateRelease(target, { plan, optionalEndpoints }, context)
     this.removeDownloads()
-    saveState(target.names, {})
+    saveUpdateState(target.names)
     context.print(`Upgraded to ${version}. The agent ${STATUS_TEXTS[outcome]}.\n`)
     return version
   }
@@ -206,8 +207,11 @@ class Upgrade {
     const reason = classifyFailure(error)
     const count = countTries(offer, this.state) + countUsedTries(reason, this.hasRestarted)
     if (count >= TRIES_MAX || reason === 'disk-full') this.removeDownloads()
+    // The previous program must not take the space that a fix needs.
+    if (reason === 'disk-full')
+      rmSync(getPreviousPaths(this.target.previous).directory, { recursive: true, force: true })
     applySteps(planSlotCleanup(this.target.names, machine))
-    saveState(this.target.names, {
+    saveUpdateState(this.target.names, {
       failure: { version, attempt, ...describeFailure(error) },
       tries: { version, attempt, count },
     })
@@ -216,26 +220,11 @@ class Upgrade {
   /** Explains an offer that used its last try without a result. */
   private reportInterruptions({ version, attempt }: UpdateOffer): void {
     const message = 'the updater or the machine stopped repeatedly while the new version was tested'
-    const { failure = { version, attempt, reason: 'interrupted', message }, tries } = this.state
-    saveState(this.target.names, { failure, tries })
+    const { failure = { version, attempt, reason: 'interrupted', message } } = this.state
+    saveUpdateState(this.target.names, { failure })
   }
 
   private removeDownloads(): void {
     rmSync(getUpdatePaths(this.target.names).downloads, { recursive: true, force: true })
-  }
-
-  /** Upgrades the command in PATH and removes the unused slot, if an upgrade has left one. */
-  private cleanUp(version: string): void {
-    const { names } = this.target
-    const steps = planSlotCleanup(names, machine)
-    if (steps.length === 0) return
-    const sharedVersion = readVersion({ command: [PROGRAM_PATH], unitText: '' })?.split(' ')[0]
-    try {
-      if (isNewerVersion(version, sharedVersion ?? version))
-        applySteps(planSharedUpgrade(names, machine))
-    } catch (error) {
-      this.context.warn(`note: ${PROGRAM_PATH} was not upgraded: ${describeError(error)}\n`)
-    }
-    applySteps(steps)
   }
 }

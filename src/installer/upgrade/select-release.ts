@@ -1,13 +1,19 @@
 import {
   BUNDLE_PLATFORM,
   formatUpdateKeys,
+  getProgramHash,
   parseUpdateKeys,
   verifyRelease,
 } from '#io/release/release-signature.ts'
 import { DOWNLOAD_PATH } from '#io/net/http/port-routes.ts'
-import { isSelected, type UpdateOffer } from '#core/protocol/updates.ts'
+import { type Build, isSelected, type UpdateOffer } from '#core/protocol/updates.ts'
 import { isNewerVersion } from '#io/release/version-order.ts'
-import { rotateKeys, type UpdateSettings } from '../install/update-settings.ts'
+import {
+  getHighestVersion,
+  isRefusedBuild,
+  rotateKeys,
+  type UpdateSettings,
+} from '../install/update-settings.ts'
 import type { UpdateState } from '../install/update-state.ts'
 import { TRIES_MAX, UpgradeError } from './upgrade-error.ts'
 import type { UpgradeTarget } from './upgrade-target.ts'
@@ -58,8 +64,18 @@ export async function selectRelease(offer: UpdateOffer, target: UpgradeTarget): 
       'platform',
       `the signature does not cover ${getFileName(version, target)}`,
     )
-  const keys = formatUpdateKeys(parseUpdateKeys(manifest.pin_keys ?? settings.keys))
+  checkNotTakenBack(settings, { version, sha256: getProgramHash(file) ?? '' })
+  // After a return to an older program, a node could replay a rotation that a later one replaced.
+  const pinKeys = isNewerVersion(version, getHighestVersion(settings))
+    ? manifest.pin_keys
+    : undefined
+  const keys = formatUpdateKeys(parseUpdateKeys(pinKeys ?? settings.keys))
   return { version, file, settings: { ...rotateKeys(settings, keys), version } }
+}
+
+export function checkNotTakenBack(settings: UpdateSettings | undefined, build: Build): void {
+  if (isRefusedBuild(settings, build.sha256))
+    throw new UpgradeError('taken-back', `this build of ${build.version} was taken back`)
 }
 
 async function selectUnsignedRelease(version: string, target: UpgradeTarget): Promise<Release> {

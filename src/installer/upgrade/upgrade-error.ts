@@ -11,6 +11,7 @@ export const TRIES_BY_REASON = {
   crashed: TRIES_MAX,
   'not-connected': TRIES_MAX,
   'self-check': TRIES_MAX,
+  'taken-back': TRIES_MAX,
   checksum: 1,
   interrupted: 1,
   signature: 0,

@@ -6,7 +6,7 @@ import type { ServiceNames } from '../install/service-names.ts'
 import type { InstallPlan } from '../install/service-plan.ts'
 import { TRIAL_TIMEOUT, TRIAL_UNIT_DIR, UNIT_DIR } from '../install/unit-file.ts'
 import { planUpdateFiles } from '../install/update-plan.ts'
-import type { Release } from './select-release.ts'
+import type { UpdateSettings } from '../install/update-settings.ts'
 import type { UpgradeTarget } from './upgrade-target.ts'
 
 /** The private files that contain paths in their own slot. */
@@ -16,15 +16,20 @@ export type UpgradePlan = Omit<InstallPlan, 'notes' | 'isConfigFileMounted'> & {
   readonly unitText: string
 }
 
-/** Plans the same installation in the other slot, with the verified download at `path`. */
+interface Replacement {
+  /** A verified download and the name that it was served under, or an installed program. */
+  readonly source: Readonly<Record<'path' | 'name', string>> | { readonly directory: string }
+  readonly settings: UpdateSettings | undefined
+}
+
+/** Plans the same installation in the other slot, with another program. */
 export function planUpgrade(
   target: UpgradeTarget,
-  { file, settings, path }: Release & { readonly path: string },
+  { source, settings }: Replacement,
   machine: Machine,
 ): UpgradePlan {
-  const { names, previous, next, isBundle } = target
+  const { names, next } = target
   const unitText = swapSlot(target.unitText, target)
-  const program = join(next.programDir, 'piko')
   const trialPath = join(TRIAL_UNIT_DIR, names.unit)
   const reload = commandStep('systemctl', 'daemon-reload')
   const endTrial = [commandStep('rm', '-f', trialPath), reload]
@@ -34,13 +39,7 @@ export function planUpgrade(
     prepare: [
       clearSlot,
       commandStep('mkdir', next.programDir),
-      file.name.endsWith('.tar.gz')
-        ? commandStep('sh', '-c', 'tar -xzOf "$0" piko > "$1"', path, program)
-        : commandStep('cp', path, program),
-      commandStep('chmod', '755', program),
-      ...(isBundle
-        ? [commandStep('ln', '-P', join(previous.programDir, 'node'), next.programDir)]
-        : []),
+      ...planProgram(source, target),
       ...planUpdateFiles(next, settings),
       ...planPrivateCopy(target, machine),
     ],
@@ -57,6 +56,24 @@ export function planUpgrade(
     rollback: [...endTrial, clearSlot],
     discard: undefined,
   }
+}
+
+function planProgram(
+  source: Replacement['source'],
+  { previous, next, isBundle }: UpgradeTarget,
+): Step[] {
+  const link = (directory: string, name: string): Step =>
+    commandStep('ln', '-P', join(directory, name), next.programDir)
+  if ('directory' in source)
+    return ['piko', ...(isBundle ? ['node'] : [])].map((name) => link(source.directory, name))
+  const program = join(next.programDir, 'piko')
+  return [
+    source.name.endsWith('.tar.gz')
+      ? commandStep('sh', '-c', 'tar -xzOf "$0" piko > "$1"', source.path, program)
+      : commandStep('cp', source.path, program),
+    commandStep('chmod', '755', program),
+    ...(isBundle ? [link(previous.programDir, 'node')] : []),
+  ]
 }
 
 function swapSlot(text: string, { previous, next }: UpgradeTarget): string {
