@@ -18,6 +18,7 @@ const COMMAND_MODULES: readonly CommandModule[] = [
   [['agent', 'enroll'], () => import('./commands/agent-commands.ts')],
   [['install', 'uninstall', 'upgrade'], () => import('./commands/install-commands.ts')],
   [['release'], () => import('./release/sign-command.ts')],
+  [['release'], () => import('./release/sign-rollback-command.ts')],
   [['release'], () => import('./resources/release.ts')],
   [['rollout'], () => import('./resources/rollout.ts')],
   [['forward'], () => import('./commands/forward-commands.ts')],

@@ -16,7 +16,7 @@ import {
 } from '../support/admin/generated-requests.ts'
 import { HttpService } from '../support/http/http-service.ts'
 import { repetitions } from '../support/runner/repetitions.ts'
-import { makeRelease } from '../support/piko/releases.ts'
+import { makeRelease, makeRollback } from '../support/piko/releases.ts'
 import { atNode, runPiko } from '../support/piko/run-piko.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import { makeStateDir } from '../support/piko/state-directory.ts'
@@ -142,9 +142,13 @@ describe.each(['state_dir', 'PostgreSQL'])('acknowledged writes with %s', (store
     onTestFinished(async () => service.close())
 
     const writer = new Writer(node, new RequestGenerator(`127.0.0.1:${service.port}`))
+    const publishRelease = WRITES.find(({ id }) => id === 'publishRelease')
+    for (const version of ['98.0.1', '98.0.2'])
+      await writer.send(publishRelease, { body: { signature: await makeRollback({ version }) } })
     await writer.writePlainly({
       publishRelease: { body: { signature: await release.sign() } },
       withdrawRelease: { params: { version: VERSION } },
+      withdrawRollback: { params: { version: '98.0.1' }, query: {} },
     })
     // An import takes records of every kind, so it has far more members than its schema names.
     const imports = WRITES.filter(({ id }) => id === 'importRecords').flatMap((one) =>

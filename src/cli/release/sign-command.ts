@@ -4,10 +4,8 @@ import { section } from '#io/config/schema/section.ts'
 import { text } from '#io/config/schema/text-fields.ts'
 import { type Command, definePlainCommand } from '#io/command/command.ts'
 import { ExitCode } from '#io/command/exit-code.ts'
-import { readSigningKey, type SigningKey } from '../tokens/signing-key.ts'
-import { UsageError } from '#io/command/usage.ts'
 import { describeBuild, describeRunningBuild } from './describe-build.ts'
-import { readKeyFile } from './read-key-file.ts'
+import { readKeyFile, readUpdateKey } from './read-key-file.ts'
 
 const signCommand = definePlainCommand({
   words: ['release', 'sign'],
@@ -40,26 +38,19 @@ const signCommand = definePlainCommand({
     }),
   }),
   async run({ flags, positionals: [path], context }) {
-    if (flags.keyFile === '') throw new UsageError('--key-file is required')
-    const key = await readKeyFile('--key-file', flags.keyFile, readPrivateKey)
+    const key = await readUpdateKey(flags.keyFile)
     const keysToPin =
       flags.pinKeys === ''
         ? undefined
         : formatUpdateKeys(await readKeyFile('--pin-keys', flags.pinKeys, parseUpdateKeys))
-    const build = path === undefined ? describeRunningBuild() : describeBuild(path)
+    const { version, files } = path === undefined ? describeRunningBuild() : describeBuild(path)
     const exp = Math.ceil((Date.now() + flags.ttlMs) / 1_000)
-    context.print(`${await signRelease({ ...build, exp, pin_keys: keysToPin }, key)}\n`)
+    context.print(`${await signRelease({ version, files, exp, pin_keys: keysToPin }, key)}\n`)
     const expiry = new Date(exp * 1_000).toISOString()
-    const fileLines = build.files.map(({ name, sha256 }) => `  ${sha256}  ${name}\n`).join('')
-    context.warn(`Signed ${build.version}. The signature expires at ${expiry}.\n${fileLines}`)
+    const fileLines = files.map(({ name, sha256 }) => `  ${sha256}  ${name}\n`).join('')
+    context.warn(`Signed ${version}. The signature expires at ${expiry}.\n${fileLines}`)
     return ExitCode.ok
   },
 })
-
-async function readPrivateKey(keyText: string): Promise<SigningKey> {
-  // With a shared secret, every device could sign updates for all others.
-  if (!keyText.includes('PRIVATE KEY')) throw new Error('it is not a private key in PEM')
-  return readSigningKey(keyText)
-}
 
 export const COMMANDS: readonly Command[] = [signCommand]

@@ -3,6 +3,7 @@ import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { signRelease } from '#io/release/release-signature.ts'
+import { signRollback } from '#io/release/rollback-statement.ts'
 import { VERSION } from '#std/version.ts'
 import { BUNDLE } from './running-program.ts'
 
@@ -15,6 +16,17 @@ export function relabelBundle(version: string, path = BUNDLE): string {
   return source
     .replace(`VERSION="${current}"`, `VERSION="${version}"`)
     .replace(`JSON.parse('{"version":"${current}"`, `JSON.parse('{"version":"${version}"`)
+}
+
+/** Signs a rollback statement, by default for a release that no node runs. */
+export async function makeRollback(claims = {}, key = makeReleaseKey()) {
+  const statement = {
+    version: '99.0.0',
+    from: [hash('sha256', 'a bad build')],
+    to: [{ version: '98.0.0', sha256: hash('sha256', 'a good build') }],
+    exp: Math.ceil(Date.now() / 1_000) + 3_600,
+  }
+  return signRollback({ ...statement, ...claims }, { key, algorithm: 'EdDSA' })
 }
 
 /** Creates a `downloads.dir` with one file, the flags that serve it, and a way to sign it. */

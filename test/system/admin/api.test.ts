@@ -8,7 +8,7 @@ import { enrollAt, makeJoinKey, startEnrollingNode } from '../../support/piko/en
 import { send } from '../../support/http/http-client.ts'
 import { tryAccess } from '../../support/auth/try-access.ts'
 import { ENDPOINT, startServer } from '../../support/piko/piko.ts'
-import { makeRelease } from '../../support/piko/releases.ts'
+import { makeRelease, makeRollback } from '../../support/piko/releases.ts'
 import { startListener } from '../../support/piko/sdk.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
@@ -192,6 +192,8 @@ test('every API operation responds as the OpenAPI document specifies, across a t
   for (const verb of ['get', 'pause', 'resume', 'retry', 'delete'])
     await api.get(`${verb}Rollout`, canary)
   await api.get('withdrawRelease', { params: { version } })
+  await api.get('publishRelease', { body: { signature: await makeRollback({ version }) } })
+  await api.get('withdrawRollback', { params: { version } })
 
   const { records } = await api.get<{ records: object[] }>('exportRecords', { body: {} })
   expect(await api.get('importRecords', { body: { records } })).toMatchObject({ restored: 0 })

@@ -3,6 +3,7 @@ import {
   type ReleaseManifest,
   type ReleaseSignature,
 } from '#io/release/release-signature.ts'
+import { decodeUnverifiedRollback } from '#io/release/rollback-statement.ts'
 import { SIGNATURES_MAX } from '#core/protocol/updates.ts'
 import { DAY_MS } from '#std/duration.ts'
 import { ApiError } from '../../admin/api/api-error.ts'
@@ -23,17 +24,36 @@ import {
 import { gather, reachableIds } from '../../cluster/rpc/gather.ts'
 import type { NodeServices } from '../feature.ts'
 import {
+  describeRollback,
+  publishRollback,
+  rollbackSchema,
+  withdrawRollback,
+} from './rollback-operations.ts'
+import {
   coversBuild,
   coversFile,
+  getSignRemedy,
   SERVED_BUILD_CALL,
   type ServedBuild,
-  SIGN_REMEDY,
+  TAKEN_BACK_REMEDY,
 } from './served-build.ts'
 import { SIGNATURE_BYTES_MAX } from './update-offer.ts'
-import { isExpired, listSignatures, RELEASE_SIGNATURE } from './update-records.ts'
+import {
+  coversAnyProgram,
+  getTakenBackHashes,
+  isExpired,
+  isWithdrawn,
+  listRollbacks,
+  listSignatures,
+  RELEASE_SIGNATURE,
+  RELEASE_WITHDRAWAL,
+} from './update-records.ts'
+import { describeOldNodes, withdrawSignatures } from './withdrawals.ts'
 
 /** How long an expired signature is kept, so that operators and devices can see that it expired. */
 const EXPIRED_RETENTION_MS = 30 * DAY_MS
+/** A signature that rotates keys is kept longer, so that a late renewal cannot drop the rotation. */
+const ROTATION_RETENTION_MS = 366 * DAY_MS
 
 const RELEASE_PROPERTIES = {
   version: text('The signed version.'),
@@ -62,10 +82,14 @@ const listReleases = operation({
   path: '/releases',
   scope: 'read',
   resource: 'release',
-  summary: 'Lists the published release signatures.',
-  description: 'A signature is deleted 30 days after it expires.',
+  summary: 'Lists the published release signatures and rollback statements.',
+  description:
+    'A signature is deleted 30 days after it expires. One that replaces keys, and a rollback ' +
+    'statement, are kept for a year after they expire.',
   response: object('Releases', 'The published signatures.', {
     releases: list('The signatures, with the latest expiry first.', releaseSchema),
+    rollbacks: list('The rollback statements, with the latest expiry first.', rollbackSchema),
+    withdrawn: list('The withdrawn versions, which `install.sh` refuses.', text('A version.')),
   }),
   respond: async ({ records, calls, table }: ReleaseServices) => {
     const { results: builds } = await gather(calls, reachableIds(table), SERVED_BUILD_CALL, null)
@@ -74,7 +98,14 @@ const listReleases = operation({
       const state = builds.some((build) => coversBuild(manifest, build)) ? 'served' : 'not-served'
       return { ...describeRelease(signature), state: isExpired(manifest) ? 'expired' : state }
     }
-    return { releases: listSignatures(records).map(toDocument) }
+    return {
+      releases: listSignatures(records).map(toDocument),
+      rollbacks: listRollbacks(records).map(describeRollback),
+      withdrawn: records
+        .list(RELEASE_WITHDRAWAL)
+        .map(({ key }) => key)
+        .filter((version) => isWithdrawn(records, version)),
+    }
   },
 })
 
@@ -84,41 +115,55 @@ const publishRelease = operation({
   path: '/releases',
   scope: 'write',
   resource: 'release',
-  summary: 'Publishes the signature of a build that a node serves.',
+  summary: 'Publishes the signature of a build that a node serves, or a rollback statement.',
   description:
-    'It replaces any signature of the same version by the same key. Devices install the build ' +
-    'only once a rollout selects them.',
+    'A signature replaces any signature of the same version by the same key, unless that would ' +
+    'drop a key rotation. Devices install the build only once a rollout selects them. A rollback ' +
+    'statement reaches all groups at once, and withdraws the signatures of its builds.',
   body: object('ReleaseRequest', 'A signature to publish.', {
     signature: nonEmpty(
-      text('The output of `piko release sign`.', { maxLength: SIGNATURE_BYTES_MAX }),
+      text('The output of `piko release sign` or `piko release sign-rollback`.', {
+        maxLength: SIGNATURE_BYTES_MAX,
+      }),
     ),
   }),
   response: object('PublishedRelease', 'The published signature.', {
     ...RELEASE_PROPERTIES,
     changed: flag('False if this signature was already published.'),
+    rollback: optional(rollbackSchema),
     ...WRITE_RESULT_PROPERTIES,
   }),
   respond: async ({ records, calls, table }: ReleaseServices, { body }) => {
     const jws = body.signature.trim()
+    const rollback = decodeUnverifiedRollback(jws)
+    if (rollback !== undefined) return publishRollback({ records, table }, { ...rollback, jws })
     const signature = decodeUnverifiedSignature(jws)
     if (signature === undefined)
       return new ApiError('invalid-request', '"signature" is not the output of "piko release sign"')
     const { manifest, keyFingerprint } = signature
     const { results: builds } = await gather(calls, reachableIds(table), SERVED_BUILD_CALL, null)
     const key = `${manifest.version}/${keyFingerprint}`
-    const others = listSignatures(records, manifest.version).filter(
-      ({ recordKey }) => recordKey !== key,
-    )
+    const published = listSignatures(records, manifest.version)
+    const replaced = published.find(({ recordKey }) => recordKey === key)
+    const others = published.filter((other) => other !== replaced)
     const error =
-      checkManifest(manifest, builds) ?? checkSize([jws, ...others.map((other) => other.jws)])
+      checkNotTakenBack(manifest, builds, getTakenBackHashes(records)) ??
+      checkManifest(manifest, builds, published) ??
+      checkRotationKept(signature, replaced?.manifest) ??
+      checkSize([jws, ...others.map((other) => other.jws)])
     if (error !== undefined) return error
-    const changed = records.get(RELEASE_SIGNATURE, key)?.value.jws !== jws
     const endsAtMs = manifest.exp * 1_000
-    const expiresAtMs = endsAtMs + EXPIRED_RETENTION_MS
+    const expiresAtMs =
+      endsAtMs + (manifest.pin_keys === undefined ? EXPIRED_RETENTION_MS : ROTATION_RETENTION_MS)
     const result = await records.put(RELEASE_SIGNATURE, key, { jws, endsAtMs }, expiresAtMs)
-    const warning = describeUnsignedFiles(manifest, builds)
-    const warned = withWarning(withWarning(result, warning), describeKeyConflict(manifest, others))
-    return { ...describeRelease(signature), changed, ...warned }
+    if (records.has(RELEASE_WITHDRAWAL, manifest.version))
+      await records.delete(RELEASE_WITHDRAWAL, manifest.version)
+    const warned = [
+      describeUnsignedFiles(manifest, builds),
+      describeKeyConflict(manifest, others),
+      describeChangedRotation(manifest, replaced?.manifest),
+    ].reduce(withWarning, result)
+    return { ...describeRelease(signature), changed: replaced?.jws !== jws, ...warned }
   },
 })
 
@@ -131,7 +176,8 @@ const withdrawRelease = operation({
   summary: 'Withdraws the signatures of a version.',
   description:
     'Nodes stop serving the signatures, but a copy stays valid until it expires. Devices that ' +
-    'have installed the version keep it.',
+    'have installed the version keep it. Without `key`, nodes that run the version also refuse ' +
+    'downloads and `install.sh` until a signature is published, even if it never had one.',
   params: { version: text('The signed version.', { maxLength: 64 }) },
   query: {
     key: optional(nonEmpty(text('Withdraws only the signature with this key fingerprint.'))),
@@ -140,21 +186,29 @@ const withdrawRelease = operation({
     keys: list('The keys whose signatures were withdrawn.', text('A fingerprint.')),
     ...WRITE_RESULT_PROPERTIES,
   }),
-  respond: async ({ records }: ReleaseServices, { params: { version }, query: { key } }) => {
+  respond: async ({ records, calls, table }: ReleaseServices, { params, query: { key } }) => {
+    const { version } = params
     const signatures = listSignatures(records, version).filter(
       ({ keyFingerprint }) => key === undefined || key === keyFingerprint,
     )
-    if (signatures.length === 0) {
+    const isInstallable = async (): Promise<boolean> => {
+      const { results: builds } = await gather(calls, reachableIds(table), SERVED_BUILD_CALL, null)
+      const isServed = builds.some((build) => build.version === version && build.files.length > 0)
+      return isServed && !isWithdrawn(records, version)
+    }
+    if (signatures.length === 0 && (key !== undefined || !(await isInstallable()))) {
       const signer = key === undefined ? '' : ` by the key ${JSON.stringify(key)}`
       return new ApiError('not-found', `${JSON.stringify(version)} has no signature${signer}`)
     }
-    const deletions = signatures.map(({ recordKey }) => [recordKey, {}] as const)
-    const result = await records.putAll(RELEASE_SIGNATURE, deletions)
-    return { keys: signatures.map(({ keyFingerprint }) => keyFingerprint), ...result }
+    const keys = signatures.map(({ keyFingerprint }) => keyFingerprint)
+    if (key !== undefined)
+      return { keys, ...(await records.delete(RELEASE_SIGNATURE, `${version}/${key}`)) }
+    const result = await withdrawSignatures(records, version, signatures)
+    return { keys, ...withWarning(result, describeOldNodes(table, 'still serve install.sh')) }
   },
 })
 
-export const RELEASE_OPERATIONS = [listReleases, publishRelease, withdrawRelease]
+export const RELEASE_OPERATIONS = [listReleases, publishRelease, withdrawRelease, withdrawRollback]
 
 function describeRelease({
   manifest,
@@ -172,12 +226,14 @@ function describeRelease({
 function checkManifest(
   manifest: ReleaseManifest,
   builds: readonly ServedBuild[],
+  published: readonly ReleaseSignature[],
 ): ApiError | undefined {
   if (isExpired(manifest)) {
     const expiry = formatTimestamp(manifest.exp * 1_000)
+    const flags = manifest.pin_keys === undefined ? '' : ', with the same --pin-keys'
     return new ApiError(
       'invalid-request',
-      `the signature expired at ${expiry}; sign the build again`,
+      `the signature expired at ${expiry}; sign the build again${flags}`,
     )
   }
   if (builds.some((build) => coversBuild(manifest, build))) return undefined
@@ -187,9 +243,49 @@ function checkManifest(
   return new ApiError(
     'conflict',
     versions.has(manifest.version)
-      ? `the nodes serve a build of ${manifest.version} with other hashes; ${SIGN_REMEDY}`
+      ? `the nodes serve a build of ${manifest.version} with other hashes; ` +
+          getSignRemedy(published)
       : `the signature is for ${manifest.version}, but the nodes serve ` +
           `${[...versions].join(' and ')}; run the signed version on the nodes first`,
+  )
+}
+
+function checkNotTakenBack(
+  manifest: ReleaseManifest,
+  builds: readonly ServedBuild[],
+  takenBack: ReadonlySet<string>,
+): ApiError | undefined {
+  const isTakenBack =
+    coversAnyProgram(manifest, takenBack) ||
+    builds.some((build) => build.isTakenBack === true && coversBuild(manifest, build))
+  if (!isTakenBack) return undefined
+  return new ApiError(
+    'conflict',
+    `a rollback statement has taken back this build of ${manifest.version}; ${TAKEN_BACK_REMEDY}`,
+  )
+}
+
+function checkRotationKept(
+  { manifest, keyFingerprint }: ReleaseSignature,
+  replaced: ReleaseManifest | undefined,
+): ApiError | undefined {
+  if (replaced?.pin_keys === undefined || manifest.pin_keys !== undefined) return undefined
+  return new ApiError(
+    'conflict',
+    'the published signature by this key rotates keys, and this one does not; sign again with ' +
+      'the same --pin-keys, or cancel the rotation with ' +
+      `"piko release withdraw ${manifest.version} --key ${keyFingerprint}"`,
+  )
+}
+
+function describeChangedRotation(
+  manifest: ReleaseManifest,
+  replaced: ReleaseManifest | undefined,
+): string | undefined {
+  if (replaced?.pin_keys === undefined || replaced.pin_keys === manifest.pin_keys) return undefined
+  return (
+    'the replaced signature had different --pin-keys; devices that have already installed ' +
+    `${manifest.version} keep those keys`
   )
 }
 

@@ -12,6 +12,8 @@ export interface ServedBuild {
   readonly nodeId: string
   readonly version: string
   readonly files: readonly ServedFile[]
+  /** Whether a rollback statement names one of the files. Older nodes omit it. */
+  readonly isTakenBack?: boolean
 }
 
 export const SERVED_BUILD_CALL = defineCall<null, ServedBuild>({
@@ -27,8 +29,16 @@ export interface OfferError {
   readonly remedy: string
 }
 
-export const SIGN_REMEDY =
-  'sign the build that the nodes run with "piko release sign", then run "piko release publish"'
+export const TAKEN_BACK_REMEDY = 'run another release on the nodes'
+
+/** Advises how to replace a version's signatures without dropping a key rotation. */
+export function getSignRemedy(signatures: readonly ReleaseSignature[]): string {
+  const rotatesKeys = signatures.some(({ manifest }) => manifest.pin_keys !== undefined)
+  const command = rotatesKeys
+    ? '"piko release sign --pin-keys <the same keys as before>"'
+    : '"piko release sign"'
+  return `sign the build that the nodes run with ${command}, then run "piko release publish"`
+}
 
 export function coversFile({ files }: ReleaseManifest, { name, sha256 }: ServedFile): boolean {
   return files.some((file) => file.name === name && file.sha256 === sha256)
@@ -53,12 +63,17 @@ export function findOfferError(
     const remedy = 'set downloads.enabled on all nodes'
     return { state: 'not-served', text: `${node} serves no downloads`, remedy }
   }
+  if (build.isTakenBack === true) {
+    const text = `${node} serves a build of ${version} that was taken back`
+    return { state: 'unsigned', text, remedy: TAKEN_BACK_REMEDY }
+  }
+  const remedy = getSignRemedy(signatures)
   const unexpired = signatures.filter(({ manifest }) => !isExpired(manifest))
   if (unexpired.length === 0) {
     const reason = signatures.length === 0 ? 'no published signature' : 'only expired signatures'
-    return { state: 'unsigned', text: `${version} has ${reason}`, remedy: SIGN_REMEDY }
+    return { state: 'unsigned', text: `${version} has ${reason}`, remedy }
   }
   if (unexpired.some(({ manifest }) => coversBuild(manifest, build))) return undefined
   const text = `${node} serves a build of ${version} that differs from the signed one`
-  return { state: 'not-served', text, remedy: SIGN_REMEDY }
+  return { state: 'not-served', text, remedy }
 }

@@ -1,5 +1,6 @@
 import {
   decodeUnverifiedSignature,
+  getProgramHash,
   type ReleaseManifest,
   type ReleaseSignature,
 } from '#io/release/release-signature.ts'
@@ -16,11 +17,23 @@ export const RELEASE_SIGNATURE = defineRecordKind({
   budget: 256,
 })
 
-/** A signed rollback statement, keyed by `<version>/<key fingerprint>`. */
+/**
+ * A signed rollback statement, keyed by `<version>/<key fingerprint>/<hash of its builds>`. Only a
+ * renewal has the key of an earlier statement, so no statement drops the builds of another.
+ */
 export const RELEASE_ROLLBACK = defineRecordKind({
   name: 'release-rollback',
+  // Makes this record the subject of an audit event that also lists withdrawn signatures.
+  auditedFields: ['endsAtMs'],
   parse: shapeValidator({ jws: 'text', endsAtMs: 'integer?' }),
   budget: 256,
+})
+
+/** Marks a version as withdrawn, as opposed to never signed. Keyed by the version. */
+export const RELEASE_WITHDRAWAL = defineRecordKind({
+  name: 'release-withdrawal',
+  parse: shapeValidator({}),
+  budget: 1_000,
 })
 
 export interface Rollout {
@@ -76,6 +89,20 @@ export function listRollbacks(records: RecordStore): PublishedRollback[] {
       return rollback === undefined ? [] : [{ ...rollback, recordKey: key, jws }]
     })
     .toSorted((a, b) => b.statement.exp - a.statement.exp)
+}
+
+/** Returns the hashes of the programs that were taken back, also by statements that have expired. */
+export function getTakenBackHashes(records: RecordStore): ReadonlySet<string> {
+  return new Set(listRollbacks(records).flatMap(({ statement }) => statement.from))
+}
+
+export function coversAnyProgram({ files }: ReleaseManifest, hashes: ReadonlySet<string>): boolean {
+  return files.some((file) => hashes.has(getProgramHash(file) ?? ''))
+}
+
+export function isWithdrawn(records: RecordStore, version: string): boolean {
+  // An older node publishes a signature without deleting the withdrawal.
+  return records.has(RELEASE_WITHDRAWAL, version) && listSignatures(records, version).length === 0
 }
 
 export function isExpired({ exp }: Pick<ReleaseManifest, 'exp'>): boolean {

@@ -11,11 +11,18 @@ import type { DownloadClient, DownloadRoute } from '../../../tunnels/upstream-po
 import { defineFeature, type NodeServices } from '../../feature.ts'
 import { DownloadLimits } from './download-limits.ts'
 import { formatChecksums, renderInstallScript } from './install-script.ts'
+import { findRefusal, renderRefusalScript } from './refusal.ts'
 import { type ProgramFile, ProgramFiles } from './program-files.ts'
 import { SERVED_BUILD_CALL, type ServedBuild } from '../served-build.ts'
 import { CHECKSUMS_FILE, getDownloadUrl } from './settings.ts'
 import { buildUpdateOffer } from '../update-offer.ts'
-import { RELEASE_ROLLBACK, RELEASE_SIGNATURE, ROLLOUT } from '../update-records.ts'
+import {
+  getTakenBackHashes,
+  RELEASE_ROLLBACK,
+  RELEASE_SIGNATURE,
+  RELEASE_WITHDRAWAL,
+  ROLLOUT,
+} from '../update-records.ts'
 
 const COMMON_HEADERS = { 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' } as const
 const TEXT_HEADERS = { ...COMMON_HEADERS, 'content-type': 'text/plain; charset=utf-8' } as const
@@ -60,12 +67,19 @@ class Downloads implements DownloadRoute {
       return { ...requestError(405, 'method not allowed'), headers: { allow: 'GET, HEAD' } }
     }
     const [path, query] = request.url.split('?')
+    const files = await this.files.list(this.config.downloads.dir)
+    const build = this.describeFiles(files)
     if (path === UPDATE_PATH) {
       const group = new URLSearchParams(query).get('group') ?? DEFAULT_UPDATE_GROUP
-      const offer = buildUpdateOffer(this.node.records, await this.describeBuild(), group)
+      const offer = buildUpdateOffer(this.node.records, build, group)
       return localReply(200, JSON_HEADERS, JSON.stringify(offer))
     }
-    const files = await this.files.list(this.config.downloads.dir)
+    const refusal = findRefusal(this.node.records, build)
+    if (refusal !== undefined) {
+      return path === INSTALL_SCRIPT_PATH
+        ? localReply(200, TEXT_HEADERS, renderRefusalScript(refusal))
+        : { ...requestError(410, 'this release was withdrawn'), headers: COMMON_HEADERS }
+    }
     if (path === INSTALL_SCRIPT_PATH) {
       const { nodeMirror } = this.config.downloads
       const script = renderInstallScript(url, formatChecksums(files), nodeMirror)
@@ -84,11 +98,16 @@ class Downloads implements DownloadRoute {
 
   async describeBuild(): Promise<ServedBuild> {
     const { enabled, dir } = this.config.downloads
-    const files = enabled ? await this.files.list(dir) : []
+    return this.describeFiles(enabled ? await this.files.list(dir) : [])
+  }
+
+  private describeFiles(files: readonly ProgramFile[]): ServedBuild {
+    const takenBack = getTakenBackHashes(this.node.records)
     return {
       nodeId: this.node.nodeId,
       version: VERSION,
       files: files.map(({ name, sha256 }) => ({ name, sha256 })),
+      isTakenBack: files.some(({ sha256 }) => takenBack.has(sha256)),
     }
   }
 
@@ -149,7 +168,7 @@ export const downloads = defineFeature({
     const route = new Downloads(node)
     return {
       downloads: route,
-      recordKinds: [RELEASE_SIGNATURE, RELEASE_ROLLBACK, ROLLOUT],
+      recordKinds: [RELEASE_SIGNATURE, RELEASE_ROLLBACK, RELEASE_WITHDRAWAL, ROLLOUT],
       handlers: [createCallHandler(SERVED_BUILD_CALL, async () => route.describeBuild())],
       reload: (config) => void (route.config = config),
     }
