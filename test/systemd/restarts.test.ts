@@ -52,7 +52,7 @@ const listSockets = async () =>
 /** The unit, the running program and its arguments, the secrets, and the command in PATH. */
 const snapshot = async (role: Role) =>
   hosts[role].must(`systemctl cat ${UNITS[role]}; ps -o args= -p ${mainPid(role)}
-    find /usr/local/{bin,lib}/piko /etc -type f -path '*/piko*' ! -name '*.socket' | sort |
+    find /usr/local/{bin/piko,lib/piko/} /etc -type f -path '*/piko*' ! -name '*.socket' | sort |
       xargs sha256sum`)
 
 async function bootHosts(pebble: Pebble): Promise<void> {

@@ -123,20 +123,20 @@ async function uninstall(
   const names = agentName === undefined ? SERVER_SERVICE_NAMES : getAgentServiceNames(agentName)
   if (!isDryRun) checkSystemd()
   const { planUninstall } = await import('#installer/install/uninstall-plan.ts')
-  const steps = planUninstall(names, machine)
+  const { steps, summary } = planUninstall(names, machine)
   if (!isDryRun && getDetachedArguments(context) === undefined) {
     const nameFlags = agentName === undefined ? [] : [`--name=${agentName}`]
     return runDetached(['uninstall', names.program, ...nameFlags], [], context)
   }
   if (!isDryRun) applySteps(steps)
-  const doneMessage = `Removed ${names.unit}. Its state, settings and user were kept.\n`
-  context.print(isDryRun ? formatSteps(steps) : doneMessage)
+  context.print(isDryRun ? formatSteps(steps) : summary)
   return ExitCode.ok
 }
 
 const UNINSTALL_DESCRIPTION =
-  'Stops the service and removes its unit and copied secrets. The state, configuration file, ' +
-  'user and /usr/local/bin/piko are kept. Requires root.'
+  'Stops the service and removes its unit and copied secrets. The state, configuration file ' +
+  'and user are kept. The last service also takes with it any Node.js that the installer ' +
+  'downloaded or copied, and /usr/local/bin/piko if it needs that Node.js. Requires root.'
 
 const uninstallServerCommand = definePlainCommand({
   words: ['uninstall', 'server'],

@@ -66,9 +66,9 @@ const SHARED_DIRECTORIES = /^(\/[^/]*|\/home\/[^/]+|\/var\/(tmp|lib)|\/usr\/loca
 
 /** Match directories whose content root runs or trusts, and which may be empty. */
 const SYSTEM_DIRECTORIES = [
-  /^(\/usr(\/local)?)?\/(s?bin|lib(64)?)$/,
+  /^(\/usr(\/local)?|\/var\/usrlocal)?\/(s?bin|lib(64|exec)?)$/,
   /^(\/etc|\/run|(\/usr(\/local)?)?\/lib)\/(systemd|cron\.\w+|(?!piko)[^/]+\.d)(\/|$)/,
-  /^\/usr\/local\/lib\/piko($|\/piko-)|^\/var\/lib\/piko-update-/,
+  /^(\/usr\/local|\/var\/usrlocal)\/lib(exec)?\/piko($|\/piko-)|^\/var\/lib\/piko-update-/,
 ]
 
 /** Whether ProtectHome or PrivateTmp hides a path from the service. */

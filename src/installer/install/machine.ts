@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { lstatSync, readdirSync, readFileSync, readlinkSync, realpathSync, statSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 
-interface Metadata extends Readonly<Record<'mode' | 'uid' | 'gid' | 'ino', number>> {
+interface Metadata extends Readonly<Record<'mode' | 'uid' | 'gid' | 'ino' | 'dev', number>> {
   /** Set for a symlink. */
   readonly target?: string | undefined
 }

@@ -3,11 +3,10 @@ import { UsageError } from '#io/command/usage.ts'
 import { isVisibleToServices } from './file-access.ts'
 import { getSlots } from './installation.ts'
 import { commandStep, type Machine, type Step } from './machine.ts'
+import { findProgramUser, planProgramDirectory } from './program-directory.ts'
 import type { ServiceNames } from './service-names.ts'
 import { findUntrustedEntry } from './trusted-files.ts'
 import { LIB_DIR, PROGRAM_PATH, UNIT_DIR } from './unit-file.ts'
-
-const COPY = ['install', '-D', '-m', '755'] as const
 
 /** The paths at which an update replaces Node in place. */
 const SYSTEM_NODES = ['/usr/bin/node', '/usr/local/bin/node']
@@ -30,15 +29,19 @@ export function planProgramCopy(
   programDir: string,
   machine: Machine,
 ): Step[] {
-  const steps = [commandStep(...COPY, file, join(programDir, 'piko'))]
+  const steps = [
+    ...planProgramDirectory(machine),
+    commandStep('mkdir', '-p', '-m', '755', programDir),
+    ...planCopy(file, join(programDir, 'piko')),
+  ]
   if (node === undefined) return steps
   const target = join(programDir, 'node')
   const linkTarget = findNodeLinkTarget(node, machine)
   return [
     ...steps,
-    linkTarget === undefined
-      ? commandStep(...COPY, node, target)
-      : commandStep('ln', '-s', linkTarget, target),
+    ...(linkTarget === undefined
+      ? planCopy(node, target)
+      : [commandStep('ln', '-s', linkTarget, target)]),
   ]
 }
 
@@ -52,7 +55,7 @@ export function planSharedProgram(
   machine: Machine,
 ): { readonly steps: readonly Step[]; readonly notes: readonly string[] } {
   const steps =
-    node === undefined ? [] : planReplace(SHARED_NODE, ['ln', '-fP', join(programDir, 'node')])
+    node === undefined ? [] : planReplace(SHARED_NODE, join(programDir, 'node'), planHardLink)
   const dependentUnit = findDependentUnit(unit, machine)
   const isReadable = dependentUnit === undefined || isVisibleToServices(file, machine)
   if (isReadable && machine.realPath(PROGRAM_PATH) === file) return { steps, notes: [] }
@@ -60,7 +63,7 @@ export function planSharedProgram(
   // A link in root's PATH would give root to whoever can write to its target.
   const canLink = isReadable && findUntrustedEntry(file, machine) === undefined
   const isFromNpm = file.includes('/lib/node_modules/')
-  const command = isFromNpm && canLink ? ['ln', '-sf', file] : [...COPY, join(programDir, 'piko')]
+  const path = needsLauncher ? SHARED_BUNDLE : PROGRAM_PATH
   const reason = isReadable
     ? `users other than root can change ${file}; run that file to install an upgrade`
     : `${dependentUnit} runs it and cannot read ${file}; run piko install for that service too`
@@ -69,7 +72,9 @@ export function planSharedProgram(
     steps: [
       ...steps,
       commandStep('mkdir', '-p', dirname(PROGRAM_PATH)),
-      ...planReplace(needsLauncher ? SHARED_BUNDLE : PROGRAM_PATH, command),
+      ...(isFromNpm && canLink
+        ? planReplace(path, file, planSymlink)
+        : planReplace(path, join(programDir, 'piko'), planCopy)),
       ...(needsLauncher ? [WRITE_LAUNCHER] : []),
     ],
     notes: isFromNpm && !canLink ? [note] : [],
@@ -97,9 +102,21 @@ export function planSharedUpgrade(names: ServiceNames, machine: Machine): Step[]
   )
   const followsNode = sharedNode === oldNode && sharedNode !== newNode
   return [
-    ...(followsNode ? planReplace(SHARED_NODE, ['ln', '-fP', join(programDir, 'node')]) : []),
-    ...planReplace(path, [...COPY, join(programDir, 'piko')]),
+    ...(followsNode ? planReplace(SHARED_NODE, join(programDir, 'node'), planHardLink) : []),
+    ...planReplace(path, join(programDir, 'piko'), planCopy),
   ]
+}
+
+/**
+ * Lists the files to remove with a service: the installer's copy of Node.js, and the command that
+ * needs it. The list is empty if Node.js is the system's, or if another unit may use either.
+ */
+export function listUnusedRuntime(unit: string, machine: Machine): string[] {
+  const isCopy =
+    machine.stat(SHARED_NODE) !== undefined && machine.lstat?.(SHARED_NODE)?.target === undefined
+  if (!isCopy || findProgramUser(machine, unit) !== undefined) return []
+  const hasLauncher = machine.read(PROGRAM_PATH)?.equals(Buffer.from(LAUNCHER)) === true
+  return [...(hasLauncher ? [PROGRAM_PATH] : []), SHARED_BUNDLE, SHARED_NODE]
 }
 
 /** Finds another service that runs PROGRAM_PATH. */
@@ -110,10 +127,29 @@ function findDependentUnit(unit: string, machine: Machine): string | undefined {
     .find((name) => machine.read(join(UNIT_DIR, name))?.includes(PROGRAM_PATH))
 }
 
-/** Replaces a file atomically. `command` creates the file that is given as its last argument. */
-function planReplace(path: string, command: readonly string[]): Step[] {
+/**
+ * Plans an executable copy, which inherits the SELinux label of its directory. `install` would look
+ * up the label by the path as written, and so label a file behind LIB_DIR as a library.
+ */
+function planCopy(source: string, path: string): Step[] {
   return [
-    commandStep(...command, `${path}.new`),
+    commandStep('cp', '--remove-destination', source, path),
+    commandStep('chmod', '755', path),
+  ]
+}
+
+function planHardLink(source: string, path: string): Step[] {
+  return [commandStep('ln', '-fP', source, path)]
+}
+
+function planSymlink(source: string, path: string): Step[] {
+  return [commandStep('ln', '-sf', source, path)]
+}
+
+/** Replaces a file atomically with a copy of `source`, or a link to it. */
+function planReplace(path: string, source: string, planCreate: typeof planCopy): Step[] {
+  return [
+    ...planCreate(source, `${path}.new`),
     commandStep('sync', '-f', dirname(path)),
     commandStep('mv', '-f', `${path}.new`, path),
   ]

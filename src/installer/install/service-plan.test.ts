@@ -58,9 +58,11 @@ function planOf(dir: string, files = {}, changes: Partial<Service> = {}, program
   const programFiles = { file: `${ROOT}/piko.cjs`, node: '/usr/bin/node', ...program }
   const plan = planInstall(service, programFiles, machine)
   const steps = [...plan.prepare, ...plan.trial, ...plan.commit]
-  const changed = steps.flatMap((step) =>
-    'command' in step && step.command[0].startsWith('ch') ? [step.command.at(-1)] : [],
-  )
+  const changed = steps
+    .flatMap((step) =>
+      'command' in step && step.command[0].startsWith('ch') ? [step.command.at(-1)] : [],
+    )
+    .filter((path) => !path.startsWith('/usr/local/'))
   const summarize = () =>
     describeUpgrade(service, readInstallation(service.names, machine), machine)
   return { ...plan, text: formatSteps(steps), changed: [...new Set(changed)], summarize }
@@ -164,7 +166,7 @@ describe('systemd install plan for a server node', () => {
     ['/usr/local/bin/node', { '/usr/local/bin': [0o775, 50] }],
   ])('the service and /usr/local/bin/piko use a copy of the Node at %s', (node, files) => {
     const { text } = planOf('/etc/piko', files, {}, { node })
-    expect(text).toContain(`-m 755 ${node} /usr/local/lib/piko/piko-server.a/node`)
+    expect(text).toContain(`--remove-destination ${node} /usr/local/lib/piko/piko-server.a/node`)
     expect(text).toContain('exec /usr/local/lib/piko/node /usr/local/lib/piko/piko "$@"')
   })
 
@@ -174,7 +176,7 @@ describe('systemd install plan for a server node', () => {
   })
 
   test('uninstall removes only the systemd units that "piko install" wrote, and keeps the state directory', () => {
-    const steps = planUninstall(SERVER_SERVICE_NAMES, machineOf({ [UNIT]: INSTALL_MARKER }))
+    const { steps } = planUninstall(SERVER_SERVICE_NAMES, machineOf({ [UNIT]: INSTALL_MARKER }))
     expect(formatSteps(steps)).toContain(`rm -rf ${UNIT} /etc/piko-server.d\n`)
     expect(() => planUninstall(SERVER_SERVICE_NAMES, machineOf({ [UNIT]: '' }))).toThrow(
       'was not installed by piko install',
@@ -309,6 +311,8 @@ describe.skipIf(process.platform === 'win32')('piko install --dry-run', () => {
     [[...HTTP, '--update-group=A&b'], 'lowercase letters'],
     [[...HTTP, '--update-key=missing.pub'], 'neither a file nor a public key'],
     [['server', '--state-dir=/usr/local/sbin'], 'is a system directory'],
+    [['server', '--state-dir=/usr/local/libexec'], 'is a system directory'],
+    [['server', '--state-dir=/usr/local/libexec/piko'], 'is a system directory'],
     [['agent', 'tcp', 'a'], '<addr> is missing'],
     [['agent', 'http', 'a', 'no address'], 'is not a valid address'],
     [['agent', 'http', '../a', '1'], 'set --name'],

@@ -6,7 +6,8 @@ type Lines = readonly string[]
 export const PROGRAM_PATH = '/usr/local/bin/piko'
 /**
  * The directory for each service's copy of the program. It also has the Node binary for units that
- * run PROGRAM_PATH, whose shebang finds that binary through PATH.
+ * run PROGRAM_PATH, whose shebang finds that binary through PATH. Usually a symlink: see
+ * program-directory.ts.
  */
 export const LIB_DIR = '/usr/local/lib/piko'
 export const UNIT_DIR = '/etc/systemd/system'
