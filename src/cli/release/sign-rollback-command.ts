@@ -20,18 +20,18 @@ const signRollbackCommand = definePlainCommand({
     'the bad build again. Name a build as for "piko release sign", or by its signature from the ' +
     'same key, which may have expired. The command needs no network.',
   examples: [
-    'piko release sign-rollback --key-file update.pem --from new/piko.cjs --to old/piko.cjs > rollback.sig',
+    'piko release sign-rollback --key-file update.pem --from bad.cjs --to old.cjs > rollback.sig',
     'piko release sign-rollback --key-file update.pem --from piko.sig --to old.sig > rollback.sig',
   ],
   flags: section({
     keyFile: text({
       ifEmpty: 'refused',
-      help: 'Private key that the devices pin now, after any rotation by the bad release. Required.',
+      help: 'Private key that the devices pin now, after any key rotation. Required.',
     }),
     from: list({ ifEmpty: 'refused', help: 'The bad build, or its signature. Required.' }),
     to: list({
       ifEmpty: 'refused',
-      help: 'Earlier builds that devices may return to: files, signatures or <version>@<sha256>. Required.',
+      help: 'Builds to return to: files, signatures or <version>@<sha256>. Required.',
     }),
     ttlMs: duration({
       default: '30d',

@@ -102,7 +102,7 @@ export const COMMANDS: readonly Command[] = [
         help: 'Withdraw only the signature with this key fingerprint.',
       }),
       rollback: flag({
-        help: 'Withdraw the rollback statements instead. Devices that saw one still refuse the build.',
+        help: 'Withdraw the rollback statements. Devices that saw one still refuse the build.',
       }),
     }),
     of: RELEASES,
@@ -119,7 +119,7 @@ export const COMMANDS: readonly Command[] = [
       invocation.context.warn(
         key === ''
           ? 'install.sh refuses this version until a signature for it is published.\n'
-          : 'This does not affect install.sh. To stop it too, withdraw the version without --key.\n',
+          : 'This does not affect install.sh. To stop it too, run the command without --key.\n',
       )
     },
   }),

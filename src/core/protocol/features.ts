@@ -181,9 +181,6 @@ export const NODE_FEATURES = {
     'from listeners that sent it. The oldest node with this feature reports new update failures.',
   'tenant-cutoffs':
     "The node enforces `tenant-deletion` records, which end a deleted tenant's tokens and rules.",
-  'serves-rollbacks':
-    'The node adds `release-rollback` records to its update offers. It serves no program while ' +
-    'one of them names its build, or a `release-withdrawal` record names its version.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type AgentFeature = keyof typeof AGENT_FEATURES

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import { hash } from 'node:crypto'
+import { createPublicKey, hash } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -79,10 +79,7 @@ test('a statement reaches every group on every node, and ends the offer of its b
   await publish(sign())
   await piko('rollout set canary --percent 100')
   const statement = await signStatement()
-  expect(await publish(statement)).toMatchObject({
-    stdout: expect.stringContaining('taken back'),
-    stderr: expect.not.stringContaining('older version'),
-  })
+  expect((await publish(statement)).stdout).toContain('taken back')
   expect((await publish(statement)).stdout).toContain('nothing changed')
   for (const group of ['canary', 'without-rollout'])
     await expect
@@ -183,4 +180,13 @@ test('renewing a signature cannot drop its key rotation unnoticed', async () => 
   })
   await piko(/"piko (release withdraw .*)"/.exec(stderr)[1])
   expect((await publish(sign())).code).toBe(0)
+})
+
+test('publishing warns if the bad release has retired the key of the statement', async () => {
+  const { piko, sign, publish } = await start()
+  for (const key of [KEY, makeReleaseKey()]) {
+    await publish(sign({ pin_keys: createPublicKey(key).export({ type: 'spki', format: 'pem' }) }))
+    expect((await publish(signStatement())).stderr.includes('retires the key')).toBe(key !== KEY)
+    await piko(`release withdraw ${VERSION} --rollback`)
+  }
 })

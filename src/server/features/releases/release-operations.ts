@@ -48,11 +48,11 @@ import {
   RELEASE_SIGNATURE,
   RELEASE_WITHDRAWAL,
 } from './update-records.ts'
-import { describeOldNodes, withdrawSignatures } from './withdrawals.ts'
+import { withdrawSignatures } from './withdraw-signatures.ts'
 
 /** How long an expired signature is kept, so that operators and devices can see that it expired. */
 const EXPIRED_RETENTION_MS = 30 * DAY_MS
-/** A signature that rotates keys is kept longer, so that a late renewal cannot drop the rotation. */
+/** A signature that rotates keys is kept longer, so that a late renewal keeps the rotation. */
 const ROTATION_RETENTION_MS = 366 * DAY_MS
 
 const RELEASE_PROPERTIES = {
@@ -136,7 +136,7 @@ const publishRelease = operation({
   respond: async ({ records, calls, table }: ReleaseServices, { body }) => {
     const jws = body.signature.trim()
     const rollback = decodeUnverifiedRollback(jws)
-    if (rollback !== undefined) return publishRollback({ records, table }, { ...rollback, jws })
+    if (rollback !== undefined) return publishRollback(records, { ...rollback, jws })
     const signature = decodeUnverifiedSignature(jws)
     if (signature === undefined)
       return new ApiError('invalid-request', '"signature" is not the output of "piko release sign"')
@@ -203,8 +203,7 @@ const withdrawRelease = operation({
     const keys = signatures.map(({ keyFingerprint }) => keyFingerprint)
     if (key !== undefined)
       return { keys, ...(await records.delete(RELEASE_SIGNATURE, `${version}/${key}`)) }
-    const result = await withdrawSignatures(records, version, signatures)
-    return { keys, ...withWarning(result, describeOldNodes(table, 'still serve install.sh')) }
+    return { keys, ...(await withdrawSignatures(records, version, signatures)) }
   },
 })
 

@@ -1,5 +1,7 @@
 import { hash } from 'node:crypto'
 import { ROLLBACKS_MAX } from '#core/protocol/updates.ts'
+import { formatKeyFingerprint } from '#io/auth/keys/key-fingerprint.ts'
+import { parseUpdateKeys, type ReleaseManifest } from '#io/release/release-signature.ts'
 import type { SignedRollback } from '#io/release/rollback-statement.ts'
 import { DAY_MS } from '#std/duration.ts'
 import { ApiError } from '../../admin/api/api-error.ts'
@@ -16,6 +18,7 @@ import {
   text,
   time,
 } from '../../admin/api/schema.ts'
+import type { RecordStore } from '../../state/records/record-store.ts'
 import type { NodeServices } from '../feature.ts'
 import { ROLLBACK_BYTES_MAX } from './update-offer.ts'
 import {
@@ -25,7 +28,7 @@ import {
   listSignatures,
   RELEASE_ROLLBACK,
 } from './update-records.ts'
-import { describeOldNodes, withdrawSignatures } from './withdrawals.ts'
+import { withdrawSignatures } from './withdraw-signatures.ts'
 
 /** How long nodes refuse a build after its statement has expired. */
 const EXPIRED_RETENTION_MS = 366 * DAY_MS
@@ -63,7 +66,7 @@ export function describeRollback({ statement, keyFingerprint }: SignedRollback):
 
 /** The part of `publishRelease` that handles a rollback statement. */
 export async function publishRollback(
-  { records, table }: Pick<NodeServices, 'records' | 'table'>,
+  records: RecordStore,
   signed: SignedRollback & { readonly jws: string },
 ) {
   const { jws, statement } = signed
@@ -87,14 +90,13 @@ export async function publishRollback(
   const covering = signatures.filter(({ manifest }) => coversAnyProgram(manifest, takenBack))
   if (covering.length > 0) await withdrawSignatures(records, version, covering)
   const warned = [
-    describeOldNodes(table, 'do not serve rollback statements'),
     covering.length < signatures.length
       ? `${version} still has signatures, because they cover none of the builds in --from; ` +
         `"piko release withdraw ${version}" removes them`
       : undefined,
-    covering.some(({ manifest }) => manifest.pin_keys !== undefined)
-      ? `${version} rotates keys, so the devices that installed it accept only a statement by ` +
-        'one of its --pin-keys, and keep those keys'
+    covering.some(({ manifest }) => retiresKey(manifest, key))
+      ? `${version} retires the key of this statement, so the devices that installed it will not ` +
+        'return; publish another statement, signed with one of its --pin-keys'
       : undefined,
   ].reduce(withWarning, result)
   return { version, key, expires_at, files: [], replaces_keys: false, changed, rollback, ...warned }
@@ -136,6 +138,18 @@ export const withdrawRollback = operation({
     return { keys, ...withWarning(result, warning) }
   },
 })
+
+function retiresKey({ pin_keys: keys }: ReleaseManifest, key: string): boolean {
+  if (keys === undefined) return false
+  try {
+    return parseUpdateKeys(keys).every(
+      ({ fingerprint }) => formatKeyFingerprint(fingerprint) !== key,
+    )
+  } catch {
+    // No device installs a release with invalid keys.
+    return false
+  }
+}
 
 function getRecordKey({
   statement: { version, from, to },

@@ -91,7 +91,7 @@ export function listRollbacks(records: RecordStore): PublishedRollback[] {
     .toSorted((a, b) => b.statement.exp - a.statement.exp)
 }
 
-/** Returns the hashes of the programs that were taken back, also by statements that have expired. */
+/** Returns the hashes of the programs that were taken back, also by expired statements. */
 export function getTakenBackHashes(records: RecordStore): ReadonlySet<string> {
   return new Set(listRollbacks(records).flatMap(({ statement }) => statement.from))
 }
