@@ -67,7 +67,8 @@ describe.concurrent('probation', () => {
       listener: `--config.path ${path} --connect.token-file token`,
     })
     await device.expectUpdate(NEW_VERSION)
-    await device.must(`mv /etc/hosts hosts; for n in 1 2 3; do systemctl restart piko-agent@app; done
+    await device.must(`mv /etc/hosts hosts
+      for n in 1 2 3; do systemctl restart piko-agent@app; done
       mv hosts /etc`)
     device.save(path, `${yaml}typo: 1`)
     await device.must(`systemctl restart piko-agent@app || true
@@ -105,10 +106,10 @@ test('a release is taken back without a failed request, and a later one installs
   await first.install('', { program: 'piko', listener: 'tcp one--ssh 22' })
   for (const name of names)
     await fleet.admin(`piko admin set-rule ${name} --endpoint ${name} --allow public`)
-  fleet.server.save('/root/good.cjs', buildVersion(VERSION))
+  fleet.server.save('/opt/good.cjs', buildVersion(VERSION))
   const takeBack = async (key: string) =>
-    fleet.admin(`piko release sign-rollback --key-file ${key}.pem --from /opt/piko --to good.cjs \
-      > rollback.sig; piko release publish rollback.sig`)
+    fleet.admin(`piko release sign-rollback --key-file ${key}.pem --from /opt/piko \
+      --to /opt/good.cjs > rollback.sig; piko release publish rollback.sig`)
 
   await takeBack('update')
   await first.expectUpdate(NEW_VERSION)

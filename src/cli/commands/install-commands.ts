@@ -217,7 +217,8 @@ const upgradeCommand = definePlainCommand({
     'Downloads the version that the server offers, and restarts the agent with the same ' +
     'settings. If the agent pins a key, the build must be signed with it; otherwise the command ' +
     'trusts the server. It rolls back a version that crashes or does not reconnect, and installs ' +
-    'an older one only for a signed rollback statement. Requires root, and an agent that "piko install" installed.',
+    'an older one only for a signed rollback statement. Requires root, and an agent that ' +
+    '"piko install" installed.',
   examples: ['piko upgrade', 'piko upgrade --name shop --check'],
   flags: section({
     name: text({

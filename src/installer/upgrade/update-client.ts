@@ -18,6 +18,13 @@ import { UpgradeError } from './upgrade-error.ts'
 /** Limits a whole request for a document, and each silence during a download. */
 export const REQUEST_TIMEOUT_MS = 60_000
 
+const SETUP_HINT = '; updates need downloads.enabled, and HTTPS to the host of upstream.public_url'
+const STATUS_HINTS: Readonly<Record<number, string>> = {
+  403: SETUP_HINT,
+  404: SETUP_HINT,
+  410: "; the server's release was withdrawn or taken back",
+}
+
 /** Sends requests to an agent's server. It sends no token, and follows no redirects. */
 export class UpdateClient {
   readonly origin: string
@@ -60,9 +67,9 @@ export class UpdateClient {
       const response = await this.get(target, AbortSignal.timeout(REQUEST_TIMEOUT_MS))
       if (response.statusCode === 200) return await readText(response, UPDATE_OFFER_BYTES_MAX)
       response.destroy()
-      const hint = 'updates need downloads.enabled, and HTTPS to the host of upstream.public_url'
-      const isRefusal = response.statusCode === 403 || response.statusCode === 404
-      throw new Error(`status ${response.statusCode}${isRefusal ? `; ${hint}` : ''}`)
+      throw new Error(
+        `status ${response.statusCode}${STATUS_HINTS[response.statusCode ?? 0] ?? ''}`,
+      )
     } catch (cause) {
       throw new UpgradeError('download', `cannot check for updates at ${this.origin}`, { cause })
     }
