@@ -80,6 +80,7 @@ describe.skipIf(process.platform !== 'linux')("the programs' directory", () => {
   test.each([
     ['true', []],
     [unit(`${UNITS}/piko-server.service.d/a.conf`, `ExecStartPre=/${COMMAND}`), []],
+    [unit('run/systemd/system/piko-probation@a.service', `ExecStart=/${LIB}/x`), []],
     [unit(`${UNITS}/backup.service`, 'ExecStart=/bin/tar c /var/lib/piko .'), []],
     [`echo executable > ${COMMAND}`, [COMMAND]],
     [`touch usr/node; ln -sf ../../../node ${LIB}/node`, [COMMAND, `${LIB}/node`]],

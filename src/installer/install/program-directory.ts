@@ -1,5 +1,5 @@
 import { constants } from 'node:fs'
-import { dirname, join, relative } from 'node:path'
+import { basename, dirname, join, relative } from 'node:path'
 import { UsageError } from '#io/command/usage.ts'
 import { isVisibleToServices } from './file-access.ts'
 import { commandStep, type Machine, type Step } from './machine.ts'
@@ -77,15 +77,17 @@ function isLibexecUsable(machine: Machine): boolean {
 
 /**
  * Finds a unit or drop-in that may run one of the installed programs, and returns its path. Skips
- * the updaters, which are removed with their agents.
+ * the units for updates and probation, which are removed with their agents.
  */
 export function findProgramUser(machine: Machine, ignoredUnit?: string): string | undefined {
   const listPaths = (directory: string): string[] =>
     machine.list(directory).map((name) => join(directory, name))
-  const ignoredPaths = ignoredUnit === undefined ? [] : [ignoredUnit, `${ignoredUnit}.d`]
+  const isIgnored = (path: string): boolean =>
+    relative(UNIT_DIR, path) === ignoredUnit ||
+    (path.endsWith('.d') && basename(path, '.d') === ignoredUnit) ||
+    /^piko-(update|probation)@/.test(basename(path))
   return UNIT_DIRS.flatMap(listPaths)
-    .filter((path) => !ignoredPaths.includes(relative(UNIT_DIR, path)))
-    .filter((path) => /\.service(\.d)?$/.test(path) && !path.includes('/piko-update@'))
+    .filter((path) => /\.service(\.d)?$/.test(path) && !isIgnored(path))
     .flatMap((path) => (path.endsWith('.d') ? listPaths(path) : path))
     .find((path) => {
       const text = String(machine.read(path) ?? '')
