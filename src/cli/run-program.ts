@@ -172,7 +172,11 @@ async function serve<Root extends Section, Config extends { readonly log: LogCon
   if (options.context.env['NOTIFY_SOCKET'] !== undefined) {
     const { notifySystemd } = await import('#io/systemd/notify-systemd.ts')
     const isAgent = 'connect' in options.config
-    const isPending = (): boolean => !reloader.lastReloadSucceeded || reloader.needsRestart
+    // An agent stays ready while a previous listener or token serves in place of a refused one.
+    const isPending = (): boolean =>
+      !reloader.lastReloadSucceeded ||
+      reloader.needsRestart ||
+      (program.isReloadRefused === true && program.refusedEndpoints?.length === 0)
     void notifySystemd(() => formatStatus(program, isAgent && isPending()), log.logger)
   }
   void showSummary(program, options.context)

@@ -1,11 +1,13 @@
 import { once } from 'node:events'
 import { createReadStream } from 'node:fs'
 import { createServer } from 'node:http'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { connect, createServer as createTcpServer } from 'node:net'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { getNodeTarball, IMAGE_BUILDS } from '../../scripts/release/node-builds.ts'
 import { startShared } from '../support/runner/clean-up.ts'
 import { eventually } from '../support/runner/eventually.ts'
 import { Pebble } from '../support/tls/pebble.ts'
+import { relabelBundle } from '../support/piko/releases.ts'
 import { BUNDLE } from '../support/piko/running-program.ts'
 import { findCommand } from './commands.ts'
 import { HOME, Host, makeNetwork, NODE_ADDRESS, USER } from './host.ts'
@@ -98,7 +100,8 @@ test('a refused first install leaves no service', async () => {
 })
 
 test.each(NAMES)('the one-liner installs an agent (Node: %s)', async (name) => {
-  expect(await devices[name].must(oneLiner(`http ${name} ${web}`), USER)).toContain('It is ready')
+  const output = await devices[name].must(oneLiner(`http ${name} ${web}`), USER)
+  expect(output).toMatch(/It is ready[^]*Updates: +off; .*--update-key/)
   await untilHello(name)
   expect(nodeDownloadCount).toBe(1)
 })
@@ -121,6 +124,113 @@ test.each([
   expect((await devices.none.run(oneLiner(listener), USER)).output).toMatch(message)
   expect(await devices.none.must(show)).toBe(before)
   await untilHello('none')
+})
+
+test('a change of listeners keeps the program, and any other rerun installs its own', async () => {
+  const device = devices.system
+  const install = async (program: string, listener: string) =>
+    device.must(`${program} install agent ${listener} --connect.url https://${DOMAIN}`)
+  const program = '$(grep -oP "^ExecStart=\\K\\S+" /etc/systemd/system/piko-agent@system.service)'
+  const show = async () =>
+    device.must(`piko version; ${program} version; cd $(dirname ${program})
+      cat previous/piko updates.json`)
+  device.save('/opt/new', relabelBundle('9.0.0'))
+  device.copy(BUNDLE, '/opt/old')
+  await device.must('piko key generate update.pem --public-key-file update.pub')
+  await install('node /opt/new', `http system ${web} --update-key update.pub`)
+  await device.must(`cd $(dirname ${program}); mkdir previous; echo kept > previous/piko`)
+  const before = await show()
+  const output = await install('node /opt/old', 'tcp system--ssh 22')
+  expect(output).toMatch(/keeps version 9\.0\.0[^]*Starting[^]*Updates: +automatic/)
+  expect(await install('piko', 'tcp system--ssh 22')).toMatch(/Nothing changes.\nReloading/)
+  expect(await show()).toBe(before)
+  expect(await install('node /opt/old', 'tcp system--ssh 22')).toMatch(/Downgrading .* from 9/)
+  await untilHello('system')
+})
+
+test("a second region's command does not replace the agent", async () => {
+  const show = `systemctl cat 'piko-*'; systemctl show -p MainPID piko-agent@home`
+  const before = await devices.home.must(show)
+  const line = oneLiner(`http home ${web} --connect.url https://eu.${DOMAIN}`)
+  const result = await devices.home.run(`echo other > eu; ${line} --join-key-file eu`, USER)
+  expect(result).toEqual({ code: 2, output: expect.stringContaining('--name home-2') })
+  expect(await devices.home.must(show)).toBe(before)
+})
+
+/** Starts an echo server for a network agent to reach, and a forward to it. */
+async function startTarget(endpoint: string) {
+  const sockets = new Set()
+  const target = createTcpServer((socket) => {
+    sockets.add(socket.on('close', () => sockets.delete(socket)).on('error', () => {}))
+    socket.pipe(socket)
+  })
+  await once(target.listen(0, NODE_ADDRESS), 'listening')
+  const { port } = target.address()
+  const address = `${NODE_ADDRESS}:${port}`
+  await server.must(`piko token create --key-file piko/signing.pem --sub me \
+      --connect ${endpoint} --targets ${address} > /srv/${port}.token
+    systemd-run --unit forward-${port} piko forward tcp 127.0.0.1:${port} ${endpoint} \
+      --target ${address} --connect.url https://${DOMAIN} --connect.token-file /srv/${port}.token`)
+  onTestFinished(async () => {
+    await server.must(`systemctl stop --no-block forward-${port}`)
+    target.close()
+  })
+  /** Resolves with a function that tells whether the new connection still gets an echo. */
+  const open = async () => {
+    const client = connect(port, '127.0.0.1').on('error', () => {})
+    onTestFinished(() => client.destroy())
+    const echoes = async () =>
+      !client.destroyed &&
+      new Promise((resolve) => {
+        client.once('data', () => resolve(true)).once('close', () => resolve(false))
+        client.write('x')
+      })
+    if (!(await echoes())) throw new Error(`${address} is not reachable`)
+    return echoes
+  }
+  return { address, sockets, open }
+}
+
+test('a narrower allowlist closes only the connections to the removed host', async () => {
+  const [kept, removed] = [await startTarget('site'), await startTarget('site')]
+  const install = (flags: string) => oneLiner(`network site --allow ${kept.address}${flags}`)
+  const show = async () =>
+    devices.home.must('systemctl show -p MainPID piko-agent@site; cat /etc/piko-agent-site.d/*')
+  await devices.home.must(install(`,${removed.address}`), USER)
+  const [keptEchoes] = await Promise.all([eventually(kept.open), eventually(removed.open)])
+  const pid = (await show()).split('\n')[0]
+  expect(await devices.home.must(install(''), USER)).toContain('without a restart')
+  expect([removed.sockets.size, await keptEchoes()]).toEqual([0, true])
+  await expect(removed.open()).rejects.toThrow('not reachable')
+
+  // The server refuses both: a new endpoint, and a host name for a listener that works.
+  await devices.home.must(oneLiner(`http site--web ${web}`), USER)
+  const before = await show()
+  for (const listener of ['tcp forbidden 22 --name site', `http site--web ${web} --hosts a.test`]) {
+    const { output } = await devices.home.run(oneLiner(listener), USER)
+    expect(output).toMatch(/did not apply the new listeners.*restored, and is ready/)
+    expect(await show()).toBe(before)
+  }
+  expect([before.split('\n')[0], await keptEchoes()]).toEqual([pid, true])
+
+  await devices.home.must(findCommand('docs/guides/customer-networks.md', 'sudo systemctl kill'))
+  expect(kept.sockets.size).toBe(0)
+  expect((await devices.home.run('systemctl is-active piko-agent@site')).code).toBe(3)
+})
+
+test('an agent that must restart for a narrower allowlist does not drain', async () => {
+  const [kept, removed] = [await startTarget('lan'), await startTarget('lan')]
+  const token = 'piko token create --key-file piko/signing.pem --sub me --listen lan 2>/dev/null'
+  devices.home.save('/srv/token', await server.must(token))
+  // A drain would outlast the test.
+  const line = `piko install agent network lan --connect.url https://${DOMAIN} \
+    --connect.token-file /srv/token --grace-period 1h --allow ${kept.address}`
+  await devices.home.must(`${line},${removed.address}`)
+  await eventually(removed.open)
+  expect(await devices.home.must(line)).toContain('closes all open connections')
+  expect(removed.sockets.size).toBe(0)
+  await expect(removed.open()).rejects.toThrow('not reachable')
+  await eventually(kept.open)
 })
 
 test('a removed device does not restart, and recovers when it is admitted again', async () => {

@@ -5,14 +5,20 @@ import { loadConfig } from '#io/config/read/load-config.ts'
 import { section } from '#io/config/schema/section.ts'
 import { text } from '#io/config/schema/text-fields.ts'
 import { readAgentWithListener, readAgentWithoutListener } from './change-listeners.ts'
+import { describeUpgrade } from './describe-upgrade.ts'
+import { readInstallation } from './installation.ts'
 import { readInstalledAgents } from './installed-agents.ts'
+import { compareListeners } from './listener-changes.ts'
 import { planInstall } from './service-plan.ts'
+import { formatSteps } from './systemd.ts'
 
 const installFlags = section({ name: text({ ifEmpty: 'refused', help: '' }) })
 const SSH = 'tcp pump--ssh 22'
+const SITE = 'network site --allow=10.0.0.1:1,10.0.0.2:1'
+const THIS_BUILD = { version: '9.0.0', isThisBuild: true, keepsNode: true }
 
 /** A machine in memory, which keeps the files that installations write. */
-function device(files = {}) {
+function device(files = {}, keptProgram = THIS_BUILD) {
   const machine = {
     stat: (path) => (path in files ? { mode: 0o100644, uid: 0, gid: 0 } : undefined),
     realPath: (path) => path,
@@ -25,10 +31,21 @@ function device(files = {}) {
   const install = (line, flags = [], variables = {}) => {
     const argv = ['--connect.url=https://piko.test', ...line.split(' '), ...flags]
     const env = { PIKO_JOIN_KEY: 'key', ...variables }
-    const service = readAgentWithListener({ argv, installFlags, env, cwd: '/', machine })
-    const { trial, commit } = planInstall(service, { file: '/piko', node: undefined }, machine)
-    for (const step of [...trial, ...commit]) if ('file' in step) files[step.file] = step.content
-    return service
+    const requested = readAgentWithListener({ argv, installFlags, env, cwd: '/', machine })
+    const installed = readInstallation(requested.names, machine)
+    const listenerChanges = compareListeners(requested, machine)
+    const service = { ...requested, listenerChanges, keptProgram: installed && keptProgram }
+    const plan = planInstall(service, { file: '/piko', node: undefined }, machine)
+    const summary = describeUpgrade(service, installed, machine)
+    const { reload, prepare, trial, commit } = plan
+    const steps = reload ? [...reload.write, ...reload.commit] : [...prepare, ...trial, ...commit]
+    for (const step of steps) {
+      if ('file' in step) files[step.file] = step.content
+      const removed = step.command?.[0] === 'rm' ? step.command.slice(1) : []
+      for (const path of Object.keys(files))
+        if (removed.some((top) => `${path}/`.startsWith(`${top}/`))) delete files[path]
+    }
+    return { ...service, reload, summary, script: formatSteps(steps) }
   }
   return { machine, install }
 }
@@ -85,6 +102,83 @@ test.each([
   install('http pump 8080 --password=s3cret')
   expect(String(install(SSH).privateFiles.get('listener-0.password-file'))).toBe('s3cret')
   expect(() => install(line)).toThrow(message)
+})
+
+const EU = '--connect.url=https://eu.test'
+const EU_KEY = { PIKO_JOIN_KEY: 'eu' }
+
+test.each([SITE, 'http site 8080'])('a second region does not replace "%s"', (line) => {
+  const { install } = device()
+  install(line)
+  expect(() => install(line, [EU], EU_KEY)).toThrow(/"--name site-2".*"--name site"/)
+  install(line, [EU, '--name=site-2'], EU_KEY)
+  expect(install(line, [EU], { PIKO_JOIN_KEY: '' }).names.unit).toBe('piko-agent@site-2.service')
+  expect(install(line).names.unit).toBe('piko-agent@site.service')
+})
+
+test.each([
+  [[EU], {}],
+  [[EU, '--name=site'], EU_KEY],
+])('an agent moves with %j and %j', (flags, variables) => {
+  const { install } = device()
+  install(SITE)
+  const { names, argv } = install(SITE, flags, variables)
+  expect([names.unit, argv]).toEqual(['piko-agent@site.service', expect.arrayContaining([EU])])
+})
+
+const NARROWED = 'network site --allow=10.0.0.1:1'
+const TOKEN = { PIKO_JOIN_KEY: '', PIKO_TOKEN: 'token' }
+const build = (version) => ({ version, isThisBuild: false, keepsNode: true })
+
+test.each([
+  ['reload', SITE, NARROWED],
+  ['reload', SITE, SITE],
+  ['reload', SITE, 'tcp site--ssh 22'],
+  ['reload', SITE, NARROWED, {}, build('0.6.0')],
+  ['restart', SITE, 'tcp site--app unix:/tmp/app.sock'],
+  ['restart', SITE, `${SITE} --workers=2`],
+  ['restart', 'http pump 8080', SSH],
+  ['restart', NARROWED, SITE, TOKEN],
+  ['kill', SITE, NARROWED, TOKEN],
+  ['kill', SITE, `${NARROWED} --workers=2`],
+  ['kill', SITE, NARROWED, {}, build('0.5.0')],
+])('%s: from "%s" to "%s" %j %j', (action, first, second, variables = {}, program = THIS_BUILD) => {
+  const { install } = device({ '/usr/local/bin/piko': '' }, program)
+  install(first, [], variables)
+  const { reload, script } = install(second, [], variables)
+  expect(reload ? 'reload' : script.includes('systemctl kill') ? 'kill' : 'restart').toBe(action)
+  expect(script).not.toMatch(/ \/piko |bin\/piko/)
+})
+
+test('the summary names each change of access, or says that there is none', () => {
+  const { install } = device()
+  install(SITE)
+  expect(install(SITE).summary).toBe(
+    'piko-agent@site.service keeps version 9.0.0.\n  Nothing changes.\n',
+  )
+  expect(install(`${NARROWED},db:1`).summary.trim().split('\n  ').slice(1)).toEqual([
+    'Set:       listener site',
+    'Removed:   access to 10.0.0.2:1 on site',
+    'Added:     access to db:1 on site',
+  ])
+})
+
+test('a reload that is interrupted after any step leaves the old listeners or the new ones', () => {
+  const files = {}
+  const { install, machine } = device(files)
+  install(SSH)
+  install('http pump 8080 --password=old')
+  const before = { ...files }
+  expect(install('http pump 8080 --password=old').listenerChanges).toBeUndefined()
+  const { write } = install('http pump 8080 --password=new').reload
+  Object.assign(files, before)
+  const passwords = write.map(({ file, content }) => {
+    files[file] = content
+    const path = readInstalledAgents(machine)[0].listeners[1].flags[0].split('=')[1]
+    expect(files[write.at(-1).file]).toContain(`"password_file": "${path}"`)
+    return String(files[path])
+  })
+  expect(passwords).toEqual(['old', 'old', 'new'])
 })
 
 test("an operator's configuration file is never replaced to add a listener", () => {

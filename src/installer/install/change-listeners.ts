@@ -7,6 +7,7 @@ import { parseUnixPath } from '#io/net/socket/socket-dialer.ts'
 import { isAgentName } from '#core/protocol/enrollment.ts'
 import { defaultAgentName } from '#sdk/enrollment/machine.ts'
 import { checkAgentArguments } from '#agent/agent-arguments.ts'
+import { maskUrls } from '#std/mask-url.ts'
 import { UsageError } from '#io/command/usage.ts'
 import { getSlots, listAgentNames } from './installation.ts'
 import {
@@ -17,6 +18,7 @@ import {
 } from './installed-agents.ts'
 import {
   formatListenerFiles,
+  isListenerFile,
   LISTENER_CONFIG_FILE,
   type ListenerArguments,
   splitAgentArguments,
@@ -32,7 +34,7 @@ import {
   RETRY_REFUSED_FLAG,
   type Settings,
 } from './read-service.ts'
-import { defaultStateDir, getAgentServiceNames } from './service-names.ts'
+import { defaultStateDir, getAgentServiceNames, getInstanceName } from './service-names.ts'
 import type { Service } from './service-plan.ts'
 
 /** The agent that a command asks for. The `name` and `stateDir` are empty unless they are given. */
@@ -46,6 +48,12 @@ interface RequestedAgent extends AgentIdentity {
  * service: if that is installed, the listener is added to it.
  */
 export function readAgentWithListener(invocation: InstallInvocation): Service {
+  const service = buildAgent(invocation)
+  checkSameServer(service, invocation)
+  return service
+}
+
+function buildAgent(invocation: InstallInvocation): Service {
   const { argv, installFlags, machine, cwd } = invocation
   const { listener, agentFlags, fileFlags, getFlag } = splitAgentArguments(argv, [installFlags])
   const { protocol, endpointId } = listener
@@ -64,25 +72,53 @@ export function readAgentWithListener(invocation: InstallInvocation): Service {
   const agent = findAgent(request, machine)
   if (agent === undefined) {
     const nameFlags = findUninstalledAgents(request, machine).map((name) => `--name=${name}`)
-    return readAgentService({ ...invocation, argv: [...nameFlags, ...argv] })
+    const service = readAgentService({ ...invocation, argv: [...nameFlags, ...argv] })
+    return protocol === 'network' && service.stateDir !== ''
+      ? moveListenerToFiles(service, machine)
+      : service
   }
   const kept = agent.listeners.filter((other) => other.endpointId !== endpointId)
   const isPlainUpgrade =
     agent.configFile === undefined
-      ? kept.length === 0 && !agent.hasListenerFiles
+      ? kept.length === 0 && !agent.hasListenerFiles && protocol !== 'network'
       : agent.name === (request.serviceName ?? endpointId)
   if (isPlainUpgrade)
     return readAgentService({ ...invocation, argv: [`--name=${agent.name}`, ...argv] })
   checkListener(agent, listener)
-  const service = rebuildAgent(agent, [...kept, listener], { ...invocation, argv: agentFlags })
+  const index = agent.listeners.findIndex((other) => other.endpointId === endpointId)
+  const listeners = index === -1 ? [...kept, listener] : agent.listeners.with(index, listener)
+  return rebuildAgent(agent, listeners, { ...invocation, argv: agentFlags })
+}
+
+/** Lets the agent reload its allowlist. A network listener's flags refer to no files. */
+function moveListenerToFiles(service: Service, machine: Machine): Service {
+  const { listener, agentFlags } = splitAgentArguments(service.argv.slice(1))
   return {
     ...service,
-    listenerChange: {
-      added: endpointId,
-      isReplacement: kept.length < agent.listeners.length,
-      kept: kept.map((other) => other.endpointId),
-    },
+    argv: [...getStartWords(getSlots(service.names, machine).next.privateDir), ...agentFlags],
+    privateFiles: new Map([...service.privateFiles, ...formatListenerFiles([listener])]),
   }
+}
+
+function getStartWords(privateDir: string): string[] {
+  return ['agent', 'start', `--config.path=${join(privateDir, LISTENER_CONFIG_FILE)}`]
+}
+
+/** Rejects a command that is meant for a second server, but would replace the first one's agent. */
+function checkSameServer({ names }: Service, invocation: InstallInvocation): void {
+  const { listener, getFlag } = splitAgentArguments(invocation.argv, [invocation.installFlags])
+  const name = getInstanceName(names)
+  const installed = readInstalledAgents(invocation.machine).find((agent) => agent.name === name)
+  if (installed?.connect === undefined || getFlag('name') !== undefined) return
+  const root = AGENT_SCHEMAS.get(listener.protocol) as Section
+  const { url, joinKey } = (peekSettings(root, invocation) as Required<Settings>).connect
+  if (hasUrl(installed.connect, url)) return
+  if (!joinKey.isSet || joinKey.reveal() === installed.connect.joinKey.reveal()) return
+  throw new UsageError(
+    `${names.unit} connects to ${maskUrls(installed.connect.url)}, and this command has another ` +
+      `URL and join key. To add a second service, add --name with an unused name, such as ` +
+      `"--name ${name}-2". To move the existing service to ${maskUrls(url)}, add "--name ${name}"`,
+  )
 }
 
 /** Builds the service that remains when an agent loses one of several listeners. */
@@ -93,8 +129,7 @@ export function readAgentWithoutListener(
 ): Service {
   const kept = agent.listeners.filter((other) => other.endpointId !== endpointId)
   const invocation = { argv: [], installFlags: section({}), env: {}, cwd: '/', machine }
-  const listenerChange = { removed: endpointId, kept: kept.map((other) => other.endpointId) }
-  return { ...rebuildAgent(agent, kept, invocation), listenerChange }
+  return rebuildAgent(agent, kept, invocation)
 }
 
 /** Finds the installed agent that has the requested identity and URL. */
@@ -102,14 +137,23 @@ function findAgent(request: RequestedAgent, machine: Machine): InstalledAgent | 
   const { serviceName, endpointId, stateDir } = request
   const agents = readInstalledAgents(machine)
   const namedAgents = agents.filter(({ name }) => name === (serviceName ?? endpointId))
-  const isNamed = serviceName !== undefined || listAgentNames(machine).includes(endpointId)
+  // With one service for each of two servers, the URL selects the service.
+  const isServedByOther = agents.some(
+    ({ name, identity, listeners }) =>
+      name !== endpointId &&
+      hasUrl(identity, request.url) &&
+      listeners.some((listener) => listener.endpointId === endpointId),
+  )
+  const isSelectedByUrl = isServedByOther && !hasUrl(namedAgents[0]?.connect, request.url)
+  const isNamed =
+    serviceName !== undefined || (listAgentNames(machine).includes(endpointId) && !isSelectedByUrl)
   return (isNamed ? namedAgents : agents).find(({ identity, listeners, hasListenerFiles }) => {
     if (identity === undefined || !['', identity.name].includes(request.name)) return false
     if (stateDir !== '' && machine.realPath(stateDir) !== machine.realPath(identity.stateDir))
       return false
     // A command that names the service may move all of its listeners to another URL.
     if (isNamed && hasListenerFiles) return true
-    if (normalizeUrl(identity.url) !== normalizeUrl(request.url)) return false
+    if (!hasUrl(identity, request.url)) return false
     if (!['', identity.tenantId].includes(request.tenantId)) return false
     const hasEndpoint = listeners.some((listener) => listener.endpointId === endpointId)
     return isNamed || stateDir !== '' || hasEndpoint || identity.name === getEnrollmentName(request)
@@ -134,6 +178,10 @@ function findUninstalledAgents(request: RequestedAgent, machine: Machine): strin
 function getEnrollmentName({ name, endpointId }: RequestedAgent): string {
   const [prefix = ''] = endpointId.split('--')
   return name || (isAgentName(prefix) ? prefix : defaultAgentName())
+}
+
+function hasUrl(agent: { readonly url: string } | undefined, url: string): boolean {
+  return agent !== undefined && normalizeUrl(agent.url) === normalizeUrl(url)
 }
 
 function normalizeUrl(url: string): string {
@@ -179,31 +227,45 @@ function rebuildAgent(
     ...changes.argv,
     ...(agent.identity ? [`--state-dir=${agent.identity.stateDir}`] : []),
   ]
-  const { privateDir } = getSlots(names, changes.machine).next
+  const { machine } = changes
+  const { previous, next } = getSlots(names, machine)
   const service = buildService(
     {
       names,
-      words: ['agent', 'start', `--config.path=${join(privateDir, LISTENER_CONFIG_FILE)}`],
+      words: getStartWords(next.privateDir),
       root: section(agentConfig.fields, { check: validateEnrollment }),
       extraFlags: [RETRY_REFUSED_FLAG],
     },
     { ...changes, argv, env: { ...agent.env, ...changes.env } },
   )
   const privateFiles = new Map(service.privateFiles)
-  const copyFiles = (listener: ListenerArguments, index: number): ListenerArguments => {
+  const installedFiles = machine.list(previous.privateDir).filter(isListenerFile)
+  /** Never gives other content to an installed name, which the running agent may be reading. */
+  const chooseName = (flag: string, content: Buffer): string => {
+    const sameFile = installedFiles
+      .filter((name) => name.endsWith(`.${flag}`))
+      .find((name) => machine.read(join(previous.privateDir, name))?.equals(content))
+    if (sameFile !== undefined) return sameFile
+    for (let index = 0; ; index++) {
+      const name = `listener-${index}.${flag}`
+      if (!installedFiles.includes(name) && !privateFiles.has(name)) return name
+    }
+  }
+  const copyFiles = (listener: ListenerArguments): ListenerArguments => {
     const root = AGENT_SCHEMAS.get(listener.protocol) as Section
     const flags = buildUnitFlags(
       parseFlags([root], listener.flags),
       changes,
       root,
       (flag, content) => {
-        privateFiles.set(`listener-${index}.${flag}`, content)
-        return join(privateDir, `listener-${index}.${flag}`)
+        const name = chooseName(flag, Buffer.from(content))
+        privateFiles.set(name, content)
+        return join(next.privateDir, name)
       },
     )
     return { ...listener, flags: [...flags] }
   }
   for (const file of formatListenerFiles(listeners.map(copyFiles))) privateFiles.set(...file)
   const unixSockets = listeners.flatMap(({ addr = '' }) => parseUnixPath(addr) ?? [])
-  return { ...service, privateFiles, unixSockets }
+  return { ...service, privateFiles, unixSockets, keepsSettings: true }
 }

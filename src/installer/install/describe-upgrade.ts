@@ -1,10 +1,16 @@
 import { spawnSync } from 'node:child_process'
 import { basename, join } from 'node:path'
 import { formatVersion } from '#io/release/build-info.ts'
+import { compareVersions } from '#io/release/version-order.ts'
+import { VERSION } from '#std/version.ts'
 import { getSlots, type Installation } from './installation.ts'
+import { readAgentInvocation } from './installed-agents.ts'
+import type { ListenerChanges } from './listener-changes.ts'
+import { isListenerFile, LISTENER_CONFIG_FILE, splitAgentArguments } from './listener-files.ts'
 import type { Machine } from './machine.ts'
 import type { Service } from './service-plan.ts'
 import { formatVariable, quoteExecArgument } from './unit-file.ts'
+import { describeUpdates, readUpdateSettings, type UpdateSettings } from './update-settings.ts'
 
 const VERSION_TIMEOUT_MS = 20_000
 /** The uid and gid of the user nobody. */
@@ -18,37 +24,51 @@ export function describeUpgrade(
 ): string {
   const { unit } = service.names
   if (installed === undefined) return `Installing ${unit}, version ${formatVersion()}.\n`
-  const changes = service.listenerChange
-    ? describeListenerChange(service, installed, machine)
-    : installed.isHandWritten
-      ? compareFlagNames(service, installed)
-      : [
-          ...compareFlags(service, installed, machine),
-          ...compareSecrets(service, installed, machine),
-        ]
-  const installedVersion = readVersion(installed) ?? 'an unknown version'
+  const changes = installed.isHandWritten
+    ? compareFlagNames(service, installed)
+    : [
+        ...(service.listenerChanges ? describeListeners(service.listenerChanges) : []),
+        ...compareFlags(service, installed, machine),
+        ...compareSecrets(service, installed, machine),
+        ...compareUpdates(service, machine),
+        ...(service.keptProgram?.keepsNode === false ? ['Changed:   Node.js'] : []),
+      ]
+  const isKnown = service.keptProgram !== undefined && service.configFile === undefined
+  const noChange = isKnown ? 'Nothing changes.' : 'No flags were changed.'
   return [
-    `Upgrading ${unit} from ${installedVersion} to ${formatVersion()}.\n`,
-    ...(changes.length > 0 ? changes : ['No flags were changed.']).map((line) => `  ${line}\n`),
+    `${describeVersions(service, installed)}\n`,
+    ...(changes.length > 0 ? changes : [noChange]).map((line) => `  ${line}\n`),
   ].join('')
 }
 
-/** Omits removed flags: they are a listener's, and have only moved into the generated file. */
-function describeListenerChange(
-  service: Service,
-  installed: Installation,
-  machine: Machine,
-): string[] {
-  const { added, removed, kept = [] } = service.listenerChange ?? {}
-  const otherChanges = [
-    ...compareFlags(service, installed, machine),
-    ...compareSecrets(service, installed, machine),
-  ].filter((line) => !/^Removed|^Added: +start$|listeners?[.-]/.test(line))
+function describeVersions({ names, keptProgram }: Service, installed: Installation): string {
+  const version = keptProgram ? keptProgram.version : readVersion(installed)
+  if (keptProgram) return `${names.unit} keeps ${version ? `version ${version}` : 'its version'}.`
+  const isDowngrade = compareVersions(version?.split(' ')[0] ?? '', VERSION) > 0
+  const verb = isDowngrade ? 'Downgrading' : 'Upgrading'
+  return `${verb} ${names.unit} from ${version ?? 'an unknown version'} to ${formatVersion()}.`
+}
+
+function describeListeners(changes: ListenerChanges): string[] {
   return [
-    added === undefined ? `Removed:   listener ${removed}` : `Set:       listener ${added}`,
-    ...kept.map((endpointId) => `Kept:      listener ${endpointId}`),
-    ...otherChanges,
+    ...[...changes.added, ...changes.changed].map((id) => `Set:       listener ${id}`),
+    ...changes.removed.map((id) => `Removed:   listener ${id}`),
+    ...changes.kept.map((id) => `Kept:      listener ${id}`),
+    ...changes.disallowed.map((entry) => `Removed:   access to ${entry}`),
+    ...changes.allowed.map((entry) => `Added:     access to ${entry}`),
   ]
+}
+
+function compareUpdates({ names, updates }: Service, machine: Machine): string[] {
+  const describe = (settings: UpdateSettings | undefined): string =>
+    settings ? `${describeUpdates(settings)}, checked every ${settings.interval_s}s` : 'off'
+  try {
+    const installed = readUpdateSettings(getSlots(names, machine).previous, machine)
+    if (describe(installed) === describe(updates)) return []
+  } catch {
+    // Only --update-key none gets this far with a damaged file, and removes it.
+  }
+  return [`Changed:   updates are ${describe(updates)}`]
 }
 
 /** Asks the installed program for its version. Like the service, it does not run as root. */
@@ -78,15 +98,21 @@ function compareFlagNames({ argv }: Service, { command }: Installation): string[
   ]
 }
 
+/** Omits the listeners' own flags if the service has them in the generated files. */
 function compareFlags(
-  { names, argv }: Service,
+  { names, argv, privateFiles }: Service,
   installed: Installation,
   machine: Machine,
 ): string[] {
   const { privateDir } = getSlots(names, machine).next
+  const getAgentFlags = (words: readonly string[]): string[] =>
+    splitAgentArguments(words).agentFlags.map(quoteExecArgument)
+  const [before, after] = privateFiles.has(LISTENER_CONFIG_FILE)
+    ? [getAgentFlags(readAgentInvocation(installed, machine).argv), getAgentFlags(argv.slice(1))]
+    : [installed.command.slice(1), argv.map(quoteExecArgument)]
   return compareWords(
-    installed.command.slice(1).map((word) => word.replace(installed.privateDir, names.privateDir)),
-    argv.map((word) => quoteExecArgument(word.replace(privateDir, names.privateDir))),
+    before.map((word) => word.replace(installed.privateDir, names.privateDir)),
+    after.map((word) => word.replace(privateDir, names.privateDir)),
   )
 }
 
@@ -106,7 +132,8 @@ function compareSecrets(
   const read = (name: string): Buffer | undefined => machine.read(join(privateDir, name))
   const environment = `\n${String(read('environment') ?? '')}`
   const changedFiles = [...privateFiles].filter(
-    ([name, content]) => read(name)?.equals(Buffer.from(content)) === false,
+    ([name, content]) =>
+      !isListenerFile(name) && read(name)?.equals(Buffer.from(content)) === false,
   )
   // A variable that names a copied file has another path in each slot.
   const changedVariables = [...variables].filter(([name, value]) =>

@@ -3,13 +3,15 @@ import { agentConfig } from '#agent/settings.ts'
 import { ConfigError } from '#io/config/diagnostics/diagnostic.ts'
 import type { Environment } from '#io/config/read/expand-env.ts'
 import { loadCommand } from '#io/config/read/load-config.ts'
-import { section } from '#io/config/schema/section.ts'
+import type { SecretText } from '#io/config/schema/secret-text.ts'
+import { type ConfigOf, section } from '#io/config/schema/section.ts'
 import { defaultAgentName } from '#sdk/enrollment/machine.ts'
 import { tryParseJson } from '#std/shape.ts'
 import { type Installation, listAgentNames, readInstallation } from './installation.ts'
 import {
-  LISTENER_ARGUMENTS_FILE,
+  LISTENER_CONFIG_FILE,
   type ListenerArguments,
+  readListeners,
   splitAgentArguments,
 } from './listener-files.ts'
 import type { Machine } from './machine.ts'
@@ -25,6 +27,8 @@ export interface InstalledAgent {
   readonly configFile: string | undefined
   readonly agentFlags: readonly string[]
   readonly env: Environment
+  /** Undefined if the agent's settings cannot be read. */
+  readonly connect: { readonly url: string; readonly joinKey: SecretText } | undefined
   /** Undefined if the agent does not use enrollment, or its settings cannot be read. */
   readonly identity: AgentIdentity | undefined
 }
@@ -65,32 +69,38 @@ export function readAgentInvocation(
 
 function readAgent(name: string, installation: Installation, machine: Machine): InstalledAgent {
   const { argv, env, cwd } = readAgentInvocation(installation, machine)
-  const { listener, agentFlags, fileFlags, getFlag } = splitAgentArguments(argv)
-  const json = machine.read(join(installation.privateDir, LISTENER_ARGUMENTS_FILE))
-  const identity = loadIdentity([...agentFlags, ...(json ? [] : fileFlags)], env)
-  const stateDir = resolve(cwd, identity?.stateDir ?? '')
-  const commandListeners = listener.protocol === 'start' ? [] : [listener]
+  const { privateDir } = installation
+  const { agentFlags, fileFlags, getFlag } = splitAgentArguments(argv)
+  const hasListenerFiles = getFlag('config.path') === join(privateDir, LISTENER_CONFIG_FILE)
+  const settings = loadSettings([...agentFlags, ...(hasListenerFiles ? [] : fileFlags)], env)
   return {
     name,
-    listeners: json ? (JSON.parse(String(json)) as ListenerArguments[]) : commandListeners,
-    hasListenerFiles: json !== undefined,
-    configFile: json ? undefined : getFlag('config.path'),
+    listeners: readListeners(argv, (file) => machine.read(join(privateDir, file))),
+    hasListenerFiles,
+    configFile: hasListenerFiles ? undefined : getFlag('config.path'),
     agentFlags,
     env,
-    identity: identity && {
-      ...identity,
-      stateDir,
-      name: identity.name || readEnrolledName(stateDir, machine) || defaultAgentName(),
-    },
+    connect: settings?.connect,
+    identity: settings && getIdentity(settings, cwd, machine),
   }
 }
 
-function loadIdentity(argv: readonly string[], env: Environment): AgentIdentity | undefined {
+type AgentSettings = ConfigOf<typeof agentConfig>
+
+function getIdentity(
+  { connect: { url, tenantId, name }, stateDir }: AgentSettings,
+  cwd: string,
+  machine: Machine,
+): AgentIdentity | undefined {
+  if (stateDir === '') return undefined
+  const path = resolve(cwd, stateDir)
+  const enrolledName = name || readEnrolledName(path, machine) || defaultAgentName()
+  return { url, tenantId, name: enrolledName, stateDir: path }
+}
+
+function loadSettings(argv: readonly string[], env: Environment): AgentSettings | undefined {
   try {
-    const root = section(agentConfig.fields)
-    const { connect, stateDir } = loadCommand({ root, flags: section({}), argv, env }).config
-    const { url, tenantId, name } = connect
-    return stateDir === '' ? undefined : { url, tenantId, name, stateDir }
+    return loadCommand({ root: section(agentConfig.fields), flags: section({}), argv, env }).config
   } catch (error) {
     // One broken service must not prevent the installation of another.
     if (error instanceof ConfigError) return undefined

@@ -5,14 +5,18 @@ import { configFlags } from '#io/config/read/load-config.ts'
 import { type Section, walkLeaves } from '#io/config/schema/section.ts'
 
 /**
- * A command line has room for one listener. An agent with more runs `piko agent start`, and has two
- * generated files among its private files:
+ * A command line has room for one listener, and cannot be reloaded. An enrolled agent with several
+ * listeners or with an allowlist runs `piko agent start`, and has two generated files among its
+ * private files:
  *
- *     listeners.json    each listener's arguments, which the next installation reads
- *     listeners.yaml    the same as a configuration file, which the agent reads
+ *     listeners.yaml    the configuration file that the agent reads. A comment in it has each
+ *                       listener's arguments, which the next installation reads
+ *     listeners.json    a copy of those arguments, for the installers of earlier releases
  */
 export const LISTENER_ARGUMENTS_FILE = 'listeners.json'
 export const LISTENER_CONFIG_FILE = 'listeners.yaml'
+
+const ARGUMENTS_PREFIX = '# Arguments: '
 
 export interface ListenerArguments {
   readonly protocol: string
@@ -42,12 +46,33 @@ export function selectFlags({ flags }: CommandLine, root: Section): string[] {
   )
 }
 
+/** Whether a private file is generated, or is the copy of a file in a listener's flags. */
+export function isListenerFile(name: string): boolean {
+  return /^listeners?[.-]/.test(name)
+}
+
+/** Returns the listeners of a service, unless they are in the operator's configuration file. */
+export function readListeners(
+  argv: readonly string[],
+  readPrivateFile: (name: string) => string | Buffer | undefined,
+): ListenerArguments[] {
+  const { listener } = splitAgentArguments(argv)
+  if (listener.protocol !== 'start') return [listener]
+  const comment = String(readPrivateFile(LISTENER_CONFIG_FILE) ?? '')
+    .split('\n')
+    .find((line) => line.startsWith(ARGUMENTS_PREFIX))
+  const json = comment?.slice(ARGUMENTS_PREFIX.length) ?? readPrivateFile(LISTENER_ARGUMENTS_FILE)
+  return JSON.parse(String(json ?? '[]')) as ListenerArguments[]
+}
+
 /** Returns the content of the generated files, by name. */
 export function formatListenerFiles(listeners: readonly ListenerArguments[]): [string, string][] {
+  const json = JSON.stringify(listeners)
+  const header = `# Written by piko install, which replaces this file.\n${ARGUMENTS_PREFIX}${json}`
   const config = JSON.stringify({ listeners: listeners.map(toSettings) }, undefined, 2)
   return [
-    [LISTENER_ARGUMENTS_FILE, JSON.stringify(listeners)],
-    [LISTENER_CONFIG_FILE, `# Written by piko install, which replaces this file.\n${config}\n`],
+    [LISTENER_ARGUMENTS_FILE, json],
+    [LISTENER_CONFIG_FILE, `${header}\n${config}\n`],
   ]
 }
 

@@ -9,6 +9,8 @@ import { applyInstall } from './apply-install.ts'
 import { describeUpgrade } from './describe-upgrade.ts'
 import { lookUpId } from './file-access.ts'
 import { readInstallation } from './installation.ts'
+import { keepProgram } from './kept-program.ts'
+import { compareListeners } from './listener-changes.ts'
 import { commandStep, LOCAL_MACHINE as machine } from './machine.ts'
 import type { ProgramFiles } from './program-plan.ts'
 import { readUpdates } from './read-updates.ts'
@@ -24,11 +26,17 @@ export async function runInstall(
   { argv, isDryRun }: { readonly argv: readonly string[]; readonly isDryRun: boolean },
   context: CommandContext,
 ): Promise<number> {
-  const service = {
-    ...requestedService,
-    ...readUpdates(requestedService, { argv, env: context.env }, machine),
-  }
-  const plan = planInstall(service, getProgramFiles(), machine)
+  const program = getProgramFiles()
+  const service = keepProgram(
+    {
+      ...requestedService,
+      ...readUpdates(requestedService, { argv, env: context.env }, machine),
+      listenerChanges: compareListeners(requestedService, machine),
+    },
+    program,
+    machine,
+  )
+  const plan = planInstall(service, program, machine)
   // The detached process plans again, once no other installation can change the machine.
   if (!isDryRun && getDetachedArguments(context) === undefined)
     return runDetached(['install', service.names.program], argv, context)
@@ -55,7 +63,16 @@ function getProgramFiles(): ProgramFiles {
   return { file, node: process.execPath }
 }
 
-function formatPlan({ names }: Service, { prepare, trial, commit, rollback }: InstallPlan): string {
+function formatPlan({ names }: Service, plan: InstallPlan): string {
+  const { prepare, trial, commit, rollback, reload } = plan
+  if (reload !== undefined) {
+    const steps = [
+      ...reload.write,
+      commandStep('systemctl', 'reload', names.unit),
+      ...reload.commit,
+    ]
+    return `${formatSteps(steps)}# If the agent is not running, it is reinstalled and started.\n`
+  }
   const restart = commandStep('systemctl', 'restart', names.unit)
   const steps = formatSteps([...prepare, ...trial, restart, ...commit])
   if (rollback === undefined) return steps

@@ -10,9 +10,13 @@ import {
   type Slot,
   listAgentNames,
 } from './installation.ts'
-import { LISTENER_CONFIG_FILE } from './listener-files.ts'
+import { readAgentInvocation } from './installed-agents.ts'
+import { type KeptProgram, planProgramDir } from './kept-program.ts'
+import type { ListenerChanges } from './listener-changes.ts'
+import { readListeners } from './listener-files.ts'
 import { commandStep, fileStep, type Machine, type Step } from './machine.ts'
-import { planProgramCopy, planSharedProgram, type ProgramFiles } from './program-plan.ts'
+import { planSharedProgram, type ProgramFiles } from './program-plan.ts'
+import { planListenerReload, type ReloadPlan } from './reload-plan.ts'
 import {
   defaultStateDir,
   type ServiceNames,
@@ -24,6 +28,7 @@ import {
   formatVariable,
   generateUnitFile,
   INSTALL_MARKER,
+  PROGRAM_PATH,
   quoteExecArgument,
   TRIAL_TIMEOUT,
   TRIAL_UNIT_DIR,
@@ -55,19 +60,12 @@ export interface Service {
   readonly socketAddresses: readonly HostPort[]
   /** Notes to print for the operator. */
   readonly notes: readonly string[]
-  /** Set for an installed agent that gains or loses a listener, and keeps its other settings. */
-  readonly listenerChange?: ListenerChange
+  /** Whether it has the installed agent's settings, apart from those that the command sets. */
+  readonly keepsSettings?: boolean
+  readonly listenerChanges?: ListenerChanges | undefined
+  readonly keptProgram?: KeptProgram
   /** Set for an agent with automatic updates. */
   readonly updates?: UpdateSettings | undefined
-}
-
-/** Listeners, by endpoint ID. */
-export interface ListenerChange {
-  readonly added?: string
-  /** Whether `added` replaces a listener of the same endpoint. */
-  readonly isReplacement?: boolean
-  readonly removed?: string
-  readonly kept: readonly string[]
 }
 
 /**
@@ -89,6 +87,8 @@ export interface InstallPlan extends Pick<FileAccess, 'isConfigFileMounted'> {
   readonly rollback: readonly Step[] | undefined
   /** Removes an agent whose first installation fails. Keeps its key, which may be enrolled. */
   readonly discard: readonly Step[] | undefined
+  /** Replaces all other phases if the agent is running. Undefined if a restart is needed. */
+  readonly reload?: ReloadPlan | undefined
   readonly notes: readonly string[]
 }
 
@@ -121,7 +121,7 @@ export function planInstall(
   return {
     prepare: [
       clearSlot,
-      ...planProgramCopy(program, slot.programDir, machine),
+      ...planProgramDir(service, program, machine),
       ...planUpdateFiles(slot, service.updates),
       ...(socketUnits.length > 0 ? [fileStep(SOCKET_TEMPLATE_PATH, SOCKET_TEMPLATE)] : []),
     ],
@@ -137,6 +137,7 @@ export function planInstall(
       commandStep('mkdir', '-p', TRIAL_UNIT_DIR),
       fileStep(trialPath, trialText),
       ...planReload(installed?.socketUnits ?? [], socketUnits),
+      ...planEndAccess(service),
     ],
     commit: commit.steps,
     rollback: installed && [
@@ -153,15 +154,29 @@ export function planInstall(
       installed || names.program === 'server'
         ? undefined
         : [...planEndTrial(unit), ...access.restoreOwners, clearSlot],
+    reload: planListenerReload(service, { text, access }, machine),
     isConfigFileMounted: access.isConfigFileMounted,
     notes: [...service.notes, ...access.notes, ...getSocketNotes(service), ...commit.notes],
   }
 }
 
+/**
+ * Kills an agent whose allowlist loses an entry. A stopping agent that has no replacement admits
+ * new connections by its old allowlist until its open ones end, for up to the grace period.
+ */
+function planEndAccess({ names, listenerChanges }: Service): Step[] {
+  if (listenerChanges === undefined || listenerChanges.disallowed.length === 0) return []
+  return [commandStep('systemctl', 'kill', '--signal=KILL', toPattern(names.unit))]
+}
+
+/** Unlike a name, a pattern is not an error if the unit is not loaded. */
+function toPattern(unit: string): string {
+  return unit.replace('@', '[@]')
+}
+
 function planEndTrial(unit: string): Step[] {
   return [
-    // Unlike a name, a pattern is not an error if the trial failed before the unit was loaded.
-    commandStep('systemctl', 'stop', unit.replace('@', '[@]')),
+    commandStep('systemctl', 'stop', toPattern(unit)),
     commandStep('rm', '-f', join(TRIAL_UNIT_DIR, unit)),
     commandStep('systemctl', 'daemon-reload'),
   ]
@@ -235,7 +250,7 @@ function planReload(oldSockets: readonly string[], newSockets: readonly string[]
 
 /** Plans making the unit on trial permanent, and removing the previous installation. */
 function planCommit(
-  { names, privateFiles, variables, updates }: Service,
+  { names, privateFiles, variables, updates, keptProgram }: Service,
   { text, program }: { readonly text: string; readonly program: ProgramFiles },
   machine: Machine,
 ): { readonly steps: readonly Step[]; readonly notes: readonly string[] } {
@@ -244,7 +259,11 @@ function planCommit(
   const unitPath = join(UNIT_DIR, unit)
   const backupPath = `${unitPath}.before-install`
   const needsBackup = machine.read(unitPath)?.toString().startsWith(INSTALL_MARKER) === false
-  const shared = planSharedProgram(program, { programDir: next.programDir, unit }, machine)
+  const isMissing = keptProgram?.isThisBuild === true && machine.stat(PROGRAM_PATH) === undefined
+  const shared =
+    keptProgram?.keepsNode === true && !isMissing
+      ? { steps: [], notes: [] }
+      : planSharedProgram(program, { programDir: next.programDir, unit }, machine)
   const hasSecrets = privateFiles.size + variables.size > 0
   return {
     steps: [
@@ -274,18 +293,22 @@ function planCommit(
  * service.
  */
 function checkSecretsPreserved(
-  { names, privateFiles, variables, listenerChange }: Service,
-  { privateDir }: Installation,
+  { names, privateFiles, variables, keepsSettings }: Service,
+  installed: Installation,
   machine: Machine,
 ): void {
-  if (listenerChange !== undefined) return
+  if (keepsSettings === true) return
   const { unit, program } = names
-  const files = machine.list(privateDir).filter((name) => name !== 'environment')
-  if (files.includes(LISTENER_CONFIG_FILE))
+  const { privateDir } = installed
+  const read = (name: string): Buffer | undefined => machine.read(join(privateDir, name))
+  const listeners =
+    program === 'agent' ? readListeners(readAgentInvocation(installed, machine).argv, read) : []
+  if (listeners.length > 1)
     throw new UsageError(
       `this would drop the listeners of ${unit}; run "piko uninstall agent" first`,
     )
-  const environment = String(machine.read(join(privateDir, 'environment')) ?? '')
+  const files = machine.list(privateDir).filter((name) => !/^(environment$|listeners\.)/.test(name))
+  const environment = String(read('environment') ?? '')
   const lostSecrets = [...files, ...(environment.match(/^\w+(?==")/gm) ?? [])]
     .filter((name) => !privateFiles.has(name) && !variables.has(name) && !/join.key/i.test(name))
     .map((name) => (name.includes('-') ? `--${name}` : name))

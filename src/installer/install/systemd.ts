@@ -7,6 +7,7 @@ import { parseSystemdVersion } from '#io/systemd/notify-command.ts'
 import { formatSudoCommand } from '#io/command/own-command.ts'
 import {
   type Endpoints,
+  hasPendingConfig,
   isConnectedExcept,
   isRefusedStatus,
   parseDisconnected,
@@ -24,6 +25,8 @@ const CONNECT_TIMEOUT_MS = 20_000
 export const RECONNECT_TIMEOUT_MS = 60_000
 /** How long a service must stay ready, so that a crash on its first requests is noticed. */
 const SETTLE_MS = 2_000
+/** How long an agent has to report a failed reload. It sends its status twice a second. */
+const RELOAD_SETTLE_MS = 4_000
 /** How long a refusal must last. One node may refuse a token that it has not yet learned of. */
 const REFUSED_MS = 3_000
 /** How long an agent's restart may take, in addition to its stop timeout. */
@@ -155,9 +158,37 @@ function getRestartTimeoutMs(unit: string): number | undefined {
 
 /** Restarts a unit, and watches how it starts. */
 export async function restartUnit(unit: string, options: RestartOptions): Promise<StartOutcome> {
-  const { settleMs = SETTLE_MS, endpointId, ignoresRefusal, optionalEndpoints = 'all' } = options
   const timeout = getRestartTimeoutMs(unit)
   if (spawnSync('systemctl', ['restart', unit], { timeout }).status !== 0) return 'failed'
+  return watchUnit(unit, options, () => false)
+}
+
+/** Whether an agent runs with the configuration in its files. */
+export function canReload(unit: string): boolean {
+  const { SubState, StatusText = '' } = getUnitState(unit)
+  return SubState === 'running' && !hasPendingConfig(StatusText)
+}
+
+/**
+ * Reloads an agent, and watches whether it applies its files. With `isRestoring`, its status may at
+ * first still report the previous failure.
+ */
+export async function reloadUnit(
+  unit: string,
+  options: RestartOptions & { readonly isRestoring?: boolean },
+): Promise<StartOutcome> {
+  if (spawnSync('systemctl', ['reload', unit]).status !== 0 || (await isHung(unit))) return 'failed'
+  const hasFailed = (status: string): boolean =>
+    options.isRestoring !== true && hasPendingConfig(status)
+  return watchUnit(unit, { ...options, settleMs: RELOAD_SETTLE_MS }, hasFailed)
+}
+
+async function watchUnit(
+  unit: string,
+  options: RestartOptions,
+  hasFailed: (status: string) => boolean,
+): Promise<StartOutcome> {
+  const { settleMs = SETTLE_MS, endpointId, ignoresRefusal, optionalEndpoints = 'all' } = options
   const invocationId = getUnitState(unit)['InvocationID']
   const startMs = performance.now()
   let [refusedMs, lastUnreadyMs, lastDisconnectedMs] = [0, 0, 0]
@@ -165,6 +196,7 @@ export async function restartUnit(unit: string, options: RestartOptions): Promis
     const { Type, SubState = '', StatusText = '', InvocationID } = getUnitState(unit)
     const elapsedMs = performance.now() - startMs
     if (InvocationID !== invocationId || !RUNNING_STATES.test(SubState)) return 'failed'
+    if (hasFailed(StatusText)) return 'failed'
     if (ignoresRefusal !== true && isRefusedStatus(StatusText, endpointId)) refusedMs += POLL_MS
     if (refusedMs >= REFUSED_MS) return 'refused'
     // A hand-written unit of another type reports no status.
