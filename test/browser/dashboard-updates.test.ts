@@ -51,7 +51,7 @@ test('the Updates page shows rollouts, versions, and each failure as text', asyn
   const failure = { ...FAILURE, version: VERSION, message: `<img src=x>${'w'.repeat(180)}` }
   for (const device of [
     { name: 'pump-1', version: VERSION, status: STATUS },
-    { name: 'pump-2', version: '0.1.0', status: STATUS },
+    { name: 'pump-2', version: '0.1.0', status: { ...STATUS, check_error: 'HTTP 403' } },
     { name: 'pump-3', version: '0.1.0', status: { ...STATUS, failure } },
     { name: 'laptop', version: '0.1.0' },
   ])
@@ -66,7 +66,11 @@ test('the Updates page shows rollouts, versions, and each failure as text', asyn
     (await page.getByRole('table', { name }).locator('tbody').innerText())
       .replaceAll(/\s+/g, ' ')
       .trim()
-  expect(await readTable('Rollouts')).toBe(`canary Active, with failures ${VERSION} 10% 1 of 3 1 1`)
+  expect(await readTable('Rollouts')).toBe(
+    'canary Degraded 1 failed, 1 with failing checks, 1 on an unknown build ' +
+      `${VERSION} 10% 1 of 3 1 1 Pause`,
+  )
+  expect(await readTable('Need attention')).toBe('pump-2 canary Update checks fail HTTP 403')
   expect(await readTable('Versions')).toBe(
     `${VERSION} canary 1 0 0 0.1.0 No automatic updates 1 0 0 0.1.0 canary 2 0 1`,
   )
@@ -74,6 +78,14 @@ test('the Updates page shows rollouts, versions, and each failure as text', asyn
     `pump-3 Online canary 0.1.0 → ${VERSION} not-connected ${failure.message}`,
   )
   expect(await dashboard.findAccessibilityFaults()).toEqual([])
+
+  const getState = async () => (await api.get('listRollouts')).rollouts[0].state
+  await page.getByRole('button', { name: 'Pause' }).click()
+  await page.getByRole('button', { name: 'Resume' }).click()
+  expect(await getState()).toBe('paused')
+  await page.getByRole('button', { name: 'Resume' }).click()
+  await page.getByRole('button', { name: 'Pause' }).waitFor()
+  expect(await getState()).toBe('active')
 
   await page.setViewportSize({ width: 360, height: 800 })
   expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(360)

@@ -25,11 +25,12 @@ const ROLLOUTS: Collection<RolloutDocument> = {
     GROUP: 'group',
     VERSION: 'version',
     PERCENT: 'percent',
-    STATE: 'state',
+    STATE: getHealth,
     DEVICES: ({ devices }) => devices.total,
     SELECTED: ({ devices }) => devices.selected,
     UPDATED: ({ devices }) => devices.updated,
     FAILED: ({ devices }) => devices.failed,
+    SUMMARY: 'summary',
   },
   optional: ['SELECTED'],
 }
@@ -71,7 +72,7 @@ export const COMMANDS: readonly Command[] = [
   customCommand({
     ...GROUP_ARGUMENT,
     name: 'rollout get',
-    summary: "Show a rollout's devices by version and key, and its failures",
+    summary: "Show a rollout's devices by version and key, and those that need attention",
     routes: ['GET /rollouts/{group}'],
     run: printRollout,
   }),
@@ -120,23 +121,41 @@ async function writeRollout(
     headers: { prefer: 'changes' },
   })
   const outcome = result.changed ? done : 'already has these settings; nothing changed'
-  const view = { ...result, attempt: '', devices: formatDevices(result) }
+  const view = { ...result, ...toView(result) }
   output.written(`rollout "${result.group}" ${outcome}`, output.isTable ? view : result)
 }
 
 async function printRollout({ api, output, context }: ApiInvocation): Promise<void> {
   const rollout = await api.call<RolloutDetailDocument>('GET /rollouts/{group}')
-  const { failures, warnings, attempt: _, ...view } = rollout
+  const { failures, attention, warnings, devices, ...view } = rollout
   for (const warning of warnings) context.warn(`piko: warning: ${formatCell(warning)}\n`)
-  output.details(rollout, { ...view, devices: formatDevices(rollout) })
-  if (!output.isTable || rollout.devices.failed === 0) return
+  output.details(rollout, { ...view, ...toView(rollout) })
+  if (!output.isTable) return
   // A table would truncate the messages.
-  context.print('\nfailures:\n')
-  for (const { name, tenant_id: tenantId, reason, message } of failures)
-    output.line('  ', `${name}${tenantId && ` (tenant ${tenantId})`}: ${reason}: ${message}`)
-  const unlistedCount = rollout.devices.failed - failures.length
-  if (unlistedCount > 0)
-    output.line('  ', `${unlistedCount} more; see "piko device list --search update-failed"`)
+  const printDevices = (title: string, listed: typeof failures, total: number, hint = ''): void => {
+    if (total === 0) return
+    context.print(`\n${title}:\n`)
+    for (const { name, tenant_id: tenantId, reason, message } of listed)
+      output.line('  ', `${name}${tenantId && ` (tenant ${tenantId})`}: ${reason}: ${message}`)
+    if (total > listed.length) output.line('  ', `${total - listed.length} more${hint}`)
+  }
+  const hint = '; see "piko device list --search update-failed"'
+  printDevices('failures', failures, devices.failed, hint)
+  // Nodes up to 0.6.0 omit the list.
+  if (!Array.isArray(attention)) return
+  const total = devices.cannot_return + devices.silent + devices.other_build + devices.check_failing
+  printDevices('need attention', attention, total)
+}
+
+/** Nodes up to 0.6.0 report only the state. */
+function getHealth({ state, health }: Partial<RolloutDocument>): string | undefined {
+  return health ?? state
+}
+
+/** Returns the properties that people see in another form. Empty ones are not printed. */
+function toView(rollout: RolloutDocument): object {
+  const state = rollout.summary ? `${rollout.health} (${rollout.summary})` : getHealth(rollout)
+  return { state, health: '', summary: '', attempt: '', devices: formatDevices(rollout) }
 }
 
 function formatDevices({ devices }: RolloutDocument): string {

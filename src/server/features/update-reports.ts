@@ -1,9 +1,17 @@
-import type { UpdateFailure } from '#core/protocol/updates.ts'
+import type { UpdateFailure, UpdateStatus } from '#core/protocol/updates.ts'
 import type { MissingNode } from '../cluster/rpc/gather.ts'
 
 /** Devices choose their own groups, versions and keys, so the summary limits the combinations. */
 export const COHORTS_MAX = 1_000
-export const LISTED_FAILURES_MAX = 100
+
+export interface ReportedDevice {
+  readonly name: string
+  readonly tenantId: string
+  readonly isEnrolled: boolean
+  /** Undefined while the device is online. */
+  readonly offlineForMs: number | undefined
+  readonly update: UpdateStatus
+}
 
 /** The devices with automatic updates that agree in group, version, keys and failed offer. */
 export interface UpdateCohort {
@@ -16,15 +24,12 @@ export interface UpdateCohort {
   readonly failed: Pick<UpdateFailure, 'version' | 'attempt'> | undefined
   readonly online: number
   readonly offline: number
-  /** The bucket of each device, online or offline (see `isSelected`). */
-  readonly buckets: readonly number[]
+  readonly devices: readonly ReportedDevice[]
 }
 
 export interface FailedDevice {
   readonly name: string
   readonly tenantId: string
-  readonly isEnrolled: boolean
-  readonly isOnline: boolean
   readonly group: string
   /** The version that the device still runs. */
   readonly version: string
@@ -35,13 +40,12 @@ export interface FailedDevice {
 export interface UpdateSummary {
   /** The COHORTS_MAX largest cohorts, largest first. */
   readonly cohorts: readonly UpdateCohort[]
-  /** The first LISTED_FAILURES_MAX failed devices by name. */
-  readonly failures: readonly FailedDevice[]
-  readonly failureCount: number
+  /** The groups that have more cohorts than `cohorts` shows. */
+  readonly truncatedGroups: ReadonlySet<string>
   readonly missingNodes: readonly MissingNode[]
 }
 
-/** What the cluster's devices report about their updates. It is bounded, but not verified. */
+/** What the cluster's devices report about their updates. It is not verified. */
 export interface UpdateReports {
   /** Fetches the latest changes from all nodes, and summarizes one group or all. Never rejects. */
   summarize(group?: string): Promise<UpdateSummary>

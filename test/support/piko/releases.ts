@@ -44,6 +44,7 @@ export function makeRelease(content = 'a build') {
   const defaultKey = makeReleaseKey()
   return {
     dir,
+    file,
     flags: [
       '--downloads.enabled',
       `--downloads.dir=${dir}`,

@@ -1,10 +1,17 @@
 import { renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { UPDATE_STATUS_VARIABLE } from '#core/protocol/updates.ts'
+import { VERSION } from '#std/version.ts'
 import { BUNDLE, RunningProgram } from './running-program.ts'
 import { makeStateDir } from './state-directory.ts'
 
 export const STATUS = { group: 'canary', bucket: 7, keys: ['0123456789abcdef'] }
+/** The status of a device that has updated to this version. */
+export const UPDATED = {
+  ...STATUS,
+  build: { version: VERSION, sha256: 'a'.repeat(64) },
+  previous: { version: '0.9.0', sha256: 'b'.repeat(64) },
+}
 export const FAILURE = {
   version: '9.0.0',
   attempt: 0,

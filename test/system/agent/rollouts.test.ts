@@ -3,14 +3,20 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { parseUpdateOffer, SIGNATURES_MAX, UPDATE_PATH } from '#core/protocol/updates.ts'
+import { decodeUnverifiedRollback } from '#io/release/rollback-statement.ts'
 import { formatHostPort } from '#std/host-port.ts'
 import { VERSION } from '#std/version.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { send } from '../../support/http/http-client.ts'
 import { startMember } from '../../support/piko/cluster.ts'
-import { makeRelease, makeReleaseKey, relabelBundle } from '../../support/piko/releases.ts'
+import {
+  makeRelease,
+  makeReleaseKey,
+  makeRollback,
+  relabelBundle,
+} from '../../support/piko/releases.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
-import { FAILURE, startUpdatingAgent, STATUS } from '../../support/piko/updating-agent.ts'
+import { FAILURE, startUpdatingAgent, STATUS, UPDATED } from '../../support/piko/updating-agent.ts'
 import { eventually } from '../../support/runner/eventually.ts'
 import { TestCa } from '../../support/tls/certificates.ts'
 
@@ -39,6 +45,16 @@ async function start(release = makeRelease(), flags = [], id = 'n1') {
       const { body } = await send(node.addresses.upstream, { path, tls: { ca: ca.pem } })
       return parseUpdateOffer(JSON.parse(String(body)))
     },
+    startDevice: (name, status, version = VERSION) => {
+      const bundle = join(release.dir, `${name}.cjs`)
+      writeFileSync(bundle, relabelBundle(version))
+      const url = `https://${formatHostPort(node.addresses.upstream)}`
+      const connectFlags = [`--connect.url=${url}`, `--connect.tls.root-cas=${ca.cert}`]
+      return startUpdatingAgent(name, connectFlags, status, bundle)
+    },
+    /** Signs the served archive as containing the program with this hash. */
+    signProgram: async (sha256) =>
+      release.sign({ files: [{ ...release.file, program_sha256: sha256 }] }),
     addPeer: async (peerRelease = release) => {
       const peer = await start(
         peerRelease,
@@ -86,7 +102,7 @@ test("each rollout command changes the group's offer on another node", async () 
     expect(stdout + stderr).toContain(output)
     await expect
       .poll(offer)
-      .toEqual({ version: VERSION, signatures: [signature], percent, attempt })
+      .toEqual({ version: VERSION, signatures: [signature], percent, attempt, rollbacks: [] })
     expect(await offer('default')).toMatchObject({ percent: 0 })
   }
   const { events } = await api.get('listEvents', { query: { types: 'admin.action' } })
@@ -157,13 +173,9 @@ test('a rollout survives a restart, but selects nobody for a newer build or afte
 })
 
 test('failed and stalled updates are reported, but a finished rollout is not', async () => {
-  const { node, piko, publish, release, api } = await start()
-  const oldBundle = join(release.dir, 'old.cjs')
-  writeFileSync(oldBundle, relabelBundle('0.0.1'))
-  const url = `https://${formatHostPort(node.addresses.upstream)}`
-  const flags = [`--connect.url=${url}`, `--connect.tls.root-cas=${ca.cert}`]
-  const outdated = startUpdatingAgent('pump-1', flags, STATUS, oldBundle)
-  startUpdatingAgent('pump-2', flags, { ...STATUS, group: 'finished' })
+  const { piko, publish, api, startDevice } = await start()
+  const outdated = startDevice('pump-1', STATUS, '0.0.1')
+  startDevice('pump-2', { ...STATUS, group: 'finished' })
   await eventually(async () => expect((await api.get('listAgents')).total).toBe(2))
   const expectProblems = async (...codes) =>
     eventually(async () => {
@@ -171,7 +183,9 @@ test('failed and stalled updates are reported, but a finished rollout is not', a
       expect(problems).toMatchObject(codes.map((code) => ({ code, subject: 'canary' })))
     })
   await publish()
-  expect((await piko('rollout set finished --percent 100')).stdout).toContain('complete')
+  expect((await piko('rollout set finished --percent 100')).stdout).toContain(
+    'unconfirmed (1 on an unknown build)',
+  )
   const { stderr } = await piko(`rollout set canary --percent ${STATUS.bucket}`)
   expect(stderr).toMatch(/selects no device.*\n.*1 of 1 devices will reject/)
   expect((await piko('rollout set canary --percent 8')).stdout).toContain('0 updated, 1 pending')
@@ -196,13 +210,93 @@ test('failed and stalled updates are reported, but a finished rollout is not', a
 })
 
 test('a rollout warns that a newer device will not downgrade', async () => {
-  const { node, piko, publish, release, api } = await start()
-  const newBundle = join(release.dir, 'new.cjs')
-  writeFileSync(newBundle, relabelBundle('99.0.0'))
-  const url = `https://${formatHostPort(node.addresses.upstream)}`
-  const flags = [`--connect.url=${url}`, `--connect.tls.root-cas=${ca.cert}`]
-  startUpdatingAgent('pump-1', flags, STATUS, newBundle)
+  const { piko, publish, api, startDevice } = await start()
+  startDevice('pump-1', STATUS, '99.0.0')
   await eventually(async () => expect((await api.get('listAgents')).total).toBe(1))
   await publish()
   expect((await piko('rollout set canary --percent 100')).stderr).toContain('will not downgrade')
+})
+
+/** Waits for the headline, the named device and the problems of the group "canary". */
+async function expectHealth({ piko, api }, state, line = '', codes = []) {
+  await eventually(async () => {
+    const { stdout } = await piko('rollout get canary')
+    expect(/state: +(.*)/.exec(stdout)[1]).toBe(state)
+    expect(stdout.split('need attention:')[1] ?? '').toMatch(line || /^$/)
+  })
+  // A write to the rollout refreshes the problems at once.
+  await api.get('pauseRollout', { params: { group: 'canary' } })
+  await restoreWith(api, 'rollout', { paused: false })
+  await eventually(async () => {
+    expect((await api.get('listProblems')).problems.map(({ code }) => code)).toEqual(codes)
+  })
+}
+
+test('a rollout is complete only while its devices run the build and are online', async () => {
+  const cluster = await start()
+  const { piko, publish, api, startDevice, signProgram } = cluster
+  const device = startDevice('pump-1', UPDATED)
+  await publish(signProgram(UPDATED.build.sha256))
+  await piko('rollout set canary --percent 100')
+  await expectHealth(cluster, 'complete')
+
+  device.report({ ...UPDATED, check_error: 'the proxy said 403', failed_checks: 2 })
+  await expectHealth(
+    cluster,
+    'degraded (1 with failing checks)',
+    'pump-1: check-failing: the proxy said 403',
+    ['update-check-failing'],
+  )
+
+  device.report({ ...UPDATED, on_probation: true })
+  await expectHealth(cluster, 'complete')
+  await publish(signProgram('c'.repeat(64)))
+  expect((await piko('rollout set canary --percent 100')).stderr).toContain('a higher version')
+  await expectHealth(cluster, 'degraded (1 on another build)', 'pump-1: other-build', [
+    'update-build-mismatch',
+  ])
+
+  await piko(`release withdraw ${VERSION}`)
+  await expectHealth(cluster, 'unconfirmed (1 on an unknown build)')
+
+  await publish(signProgram(UPDATED.build.sha256))
+  device.program.child.kill('SIGKILL')
+  await expectHealth(cluster, 'degraded (1 silent since updating, 1 offline)', 'pump-1: silent', [
+    'update-silent',
+  ])
+  expect((await piko('rollout list')).stdout).toMatch(/degraded.*1 silent/)
+  expect(await api.get('getRollout', { params: { group: 'canary' } })).toMatchObject({
+    state: 'complete',
+    devices: { updated: 1, offline: 1, silent: 1 },
+  })
+})
+
+test('a rollout that is taken back names the devices that cannot return', async () => {
+  const cluster = await start()
+  const { piko, publish, api, startDevice, signProgram } = cluster
+  const claims = { version: VERSION, from: [UPDATED.build.sha256], to: [UPDATED.previous] }
+  const jws = await makeRollback(claims)
+  const keys = [decodeUnverifiedRollback(jws).keyFingerprint]
+  const device = startDevice('pump-1', { ...UPDATED, keys })
+  startDevice('returned', { ...STATUS, keys, build: UPDATED.previous }, UPDATED.previous.version)
+  await eventually(async () => expect((await api.get('listAgents')).total).toBe(2))
+  await publish(signProgram(UPDATED.build.sha256))
+  await piko('rollout set canary --percent 100')
+  await publish(jws)
+  await expectHealth(cluster, 'rolling-back (1 not returned)')
+  const { stdout, stderr } = await piko('rollout get canary')
+  expect(stdout).toContain('2 of 2 selected; 1 updated, 0 pending')
+  expect(stderr + (await piko('rollout retry canary')).stderr).not.toContain('release sign')
+
+  device.report({ ...UPDATED, keys, previous: undefined })
+  const blocked = ['pump-1: cannot-return: it has no previous program', ['rollback-blocked']]
+  await expectHealth(cluster, 'rolling-back (1 not returned, 1 cannot return)', ...blocked)
+
+  await publish(signProgram('c'.repeat(64)))
+  await expectHealth(cluster, 'degraded (1 not returned, 1 cannot return)', ...blocked)
+  expect((await piko('rollout get canary')).stdout).toContain('1 pending')
+
+  await piko(`release withdraw ${VERSION}`)
+  device.report({ ...UPDATED, group: 'other' })
+  await expectHealth(cluster, 'rolled-back')
 })

@@ -11,12 +11,19 @@ import { startServer } from '../../support/piko/piko.ts'
 import { runPiko } from '../../support/piko/run-piko.ts'
 import { listenOn } from '../../support/piko/sdk.ts'
 import { makeStateDir } from '../../support/piko/state-directory.ts'
-import { FAILURE, startUpdatingAgent, STATUS } from '../../support/piko/updating-agent.ts'
+import { FAILURE, startUpdatingAgent, STATUS, UPDATED } from '../../support/piko/updating-agent.ts'
 import { eventually } from '../../support/runner/eventually.ts'
 
 /** Agents report the updater's status file to real nodes. */
 
-const FAILED = { ...STATUS, failure: FAILURE }
+const FAILED = {
+  ...UPDATED,
+  failure: FAILURE,
+  on_probation: true,
+  check_error: '403',
+  failed_checks: 2,
+  rollback_error: 'disk full',
+}
 
 const toUrl = ({ port }) => `http://127.0.0.1:${port}`
 

@@ -35,6 +35,10 @@ export const PROBLEM_CODES = {
   'token-expiring': 'A long-lived admin, agent or client token is in use and expires soon.',
   'keys-revoked': 'Every key of a port is revoked, for example because an old key file is back.',
   'update-failed': 'Devices failed to install the version of a rollout.',
+  'update-silent': 'Devices went offline soon after they installed the version of a rollout.',
+  'update-build-mismatch': 'Devices run the version of a rollout, but not the signed build.',
+  'update-check-failing': 'Connected devices cannot check for updates.',
+  'rollback-blocked': 'Devices run a build that was taken back, and cannot return from it.',
   'rollout-stalled':
     'An unfinished rollout cannot continue, because a node does not serve its build, or its ' +
     'signatures have expired or were withdrawn.',
@@ -67,6 +71,10 @@ export const WARNING_CODES: ReadonlySet<string> = new Set([
     'rule-path-stripped',
     'port-allowlist-bypassed',
     'update-failed',
+    'update-silent',
+    'update-build-mismatch',
+    'update-check-failing',
+    'rollback-blocked',
     'rollout-stalled',
   ] satisfies ProblemCode[]),
 ])

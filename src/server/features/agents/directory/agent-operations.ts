@@ -58,9 +58,15 @@ const enrollmentSchema = object(
   },
 )
 
+const buildSchema = object('AgentBuild', 'One build of Piko.', {
+  version: text('The version.'),
+  sha256: text('The hash of the bundle or the executable.'),
+})
+
 const updateSchema = object(
   'AgentUpdate',
-  'What the agent last reported about its automatic updates. Omitted if they are off.',
+  'What the agent last reported about its automatic updates. Omitted if they are off. ' +
+    '`build` is the installed program, and `previous` is the one that the agent can return to.',
   {
     group: text('The update group.'),
     bucket: integer('A rollout includes the agent if its percentage is above this number.'),
@@ -73,6 +79,12 @@ const updateSchema = object(
         message: text("The updater's error message."),
       }),
     ),
+    build: optional(buildSchema),
+    previous: optional(buildSchema),
+    on_probation: optional(flag('True during the first hour after an update.')),
+    check_error: optional(text('Why the last update check failed.')),
+    failed_checks: optional(integer('How many update checks in a row have failed.')),
+    rollback_error: optional(text('Why the agent could not carry out a rollback statement.')),
   },
 )
 

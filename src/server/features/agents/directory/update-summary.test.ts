@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import { COHORTS_MAX, LISTED_FAILURES_MAX } from '../../update-reports.ts'
+import { COHORTS_MAX } from '../../update-reports.ts'
 import { AgentTable } from './agent-table.ts'
 import { toAgentDirectoryId } from './last-seen.ts'
 import { countVersions, summarizeUpdates } from './update-summary.ts'
@@ -25,24 +25,22 @@ test('summarizeUpdates: counts each device once, also after its nodes are lost',
   report(agents, 'b', { bucket: 2 })
   report(agents, 'c', { group: 'other', failure: FAILURE })
   expect(await summarizeUpdates(agents, 'canary')).toMatchObject({
-    cohorts: [{ online: 2, offline: 0, buckets: [1, 2] }],
-    failureCount: 0,
+    cohorts: [{ online: 2, offline: 0, devices: [{ name: 'a' }, { name: 'b' }] }],
+    truncatedGroups: { size: 0 },
   })
   for (const feed of FEEDS) agents.closeFeed(feed)
   expect(await summarizeUpdates(agents)).toMatchObject({
     cohorts: [{ offline: 2 }, { offline: 1, failed: { version: '2.0.0' } }],
-    failures: [{ name: 'c', isOnline: false, failure: FAILURE }],
   })
 })
 
-test('summarizeUpdates: limits its lists, but not its totals', async () => {
+test('summarizeUpdates: limits its cohorts, and names the groups that lost one', async () => {
   const agents = new AgentTable(0)
   for (let i = 0; i <= COHORTS_MAX; i++)
     report(agents, `d${i}`, { group: `g${i}`, failure: FAILURE })
   expect(await summarizeUpdates(agents)).toMatchObject({
     cohorts: { length: COHORTS_MAX },
-    failures: { length: LISTED_FAILURES_MAX },
-    failureCount: COHORTS_MAX + 1,
+    truncatedGroups: new Set([`g${COHORTS_MAX}`]),
   })
   expect(await countVersions(agents)).toMatchObject({ total: COHORTS_MAX + 1 })
 })

@@ -3,7 +3,7 @@ import { compareNaturally } from '#std/natural-order.ts'
 import {
   COHORTS_MAX,
   type FailedDevice,
-  LISTED_FAILURES_MAX,
+  type ReportedDevice,
   type UpdateCohort,
   type UpdateSummary,
 } from '../../update-reports.ts'
@@ -19,11 +19,11 @@ export async function summarizeUpdates(
   agents: AgentTable,
   onlyGroup?: string,
 ): Promise<Omit<UpdateSummary, 'missingNodes'>> {
-  const cohorts = new Map<string, Mutable<UpdateCohort> & { buckets: number[] }>()
-  const failedRows: AgentRow[] = []
-  await visitDevices(agents, (row, { version, update }) => {
+  const cohorts = new Map<string, Mutable<UpdateCohort> & { devices: ReportedDevice[] }>()
+  const nowMs = Date.now()
+  await visitDevices(agents, (row, { version, update, atMs }) => {
     if (update === undefined || (onlyGroup !== undefined && update.group !== onlyGroup)) return
-    const { group, keys, bucket, failure } = update
+    const { group, keys, failure } = update
     const failed = failure && { version: failure.version, attempt: failure.attempt }
     const id = [group, version, failed?.version, failed?.attempt, ...keys].join('\n')
     const cohort = cohorts.get(id) ?? {
@@ -33,21 +33,18 @@ export async function summarizeUpdates(
       failed,
       online: 0,
       offline: 0,
-      buckets: [] as number[],
+      devices: [] as ReportedDevice[],
     }
     cohorts.set(id, cohort)
-    cohort[row.presences.length > 0 ? 'online' : 'offline'] += 1
-    cohort.buckets.push(bucket)
-    if (failure !== undefined) failedRows.push(row)
+    const isOnline = row.presences.length > 0
+    cohort[isOnline ? 'online' : 'offline'] += 1
+    const { name, tenantId, isEnrolled } = splitAgentDirectoryId(row.id)
+    const offlineForMs = isOnline ? undefined : nowMs - atMs
+    cohort.devices.push({ name, tenantId, isEnrolled, offlineForMs, update })
   })
-  return {
-    cohorts: takeLargest(cohorts.values()),
-    failures: failedRows
-      .sort((a, b) => (a.id < b.id ? -1 : 1))
-      .slice(0, LISTED_FAILURES_MAX)
-      .flatMap((row) => toFailedDevice(row) ?? []),
-    failureCount: failedRows.length,
-  }
+  const largest = new Set(takeLargest(cohorts.values()))
+  const omitted = [...cohorts.values()].filter((cohort) => !largest.has(cohort))
+  return { cohorts: [...largest], truncatedGroups: new Set(omitted.map(({ group }) => group)) }
 }
 
 /** Counts devices by version and update group, including those without automatic updates. */
@@ -73,11 +70,11 @@ export async function countVersions(
   return { versions, total }
 }
 
-export function toFailedDevice({ id, lastSeen, presences }: AgentRow): FailedDevice | undefined {
+export function toFailedDevice({ id, lastSeen }: AgentRow): FailedDevice | undefined {
   if (lastSeen?.update?.failure === undefined) return undefined
   const { group, failure } = lastSeen.update
-  const isOnline = presences.length > 0
-  return { ...splitAgentDirectoryId(id), isOnline, group, version: lastSeen.version, failure }
+  const { name, tenantId } = splitAgentDirectoryId(id)
+  return { name, tenantId, group, version: lastSeen.version, failure }
 }
 
 /** Visits the devices that have connected before and still may, whether online or not. */

@@ -1,10 +1,41 @@
+import { UPDATE_PATH } from '#core/protocol/updates.ts'
 import type { ProblemDetails } from '../../../base/problems/problem-list.ts'
 import type { NodeOrder } from '../../../cluster/rpc/node-order.ts'
+import type { FindingReason } from './device-findings.ts'
+import { listAlarms } from './rollout-health.ts'
 import { needsUpdate } from './rollout-progress.ts'
-import { type RolloutServices, type RolloutStatus, RolloutView } from './rollout-view.ts'
+import {
+  OTHER_BUILD_REMEDY,
+  type RolloutServices,
+  type RolloutStatus,
+  RolloutView,
+} from './rollout-view.ts'
 import { ROLLOUT } from '../update-records.ts'
 
 const REFRESH_INTERVAL_MS = 10_000
+
+const FINDING_PROBLEMS: Record<FindingReason, ProblemDetails> = {
+  'cannot-return': {
+    code: 'rollback-blocked',
+    text: 'cannot return from a build that was taken back',
+    remedy: 'publish a rollback statement that covers them, or roll out a higher version',
+  },
+  silent: {
+    code: 'update-silent',
+    text: 'went offline soon after updating',
+    remedy: 'pause the rollout and check the devices; if the release is bad, take it back',
+  },
+  'other-build': {
+    code: 'update-build-mismatch',
+    text: "run the rollout's version, but not its build",
+    remedy: OTHER_BUILD_REMEDY,
+  },
+  'check-failing': {
+    code: 'update-check-failing',
+    text: 'cannot check for updates',
+    remedy: `make sure that they can fetch ${UPDATE_PATH} from the server`,
+  },
+}
 
 /** Finds the problems of rollouts. They are cluster-wide, so only the coordinator reports them. */
 export class RolloutMonitor {
@@ -41,7 +72,19 @@ export class RolloutMonitor {
 }
 
 function* findProblems(status: RolloutStatus): Iterable<ProblemDetails> {
-  const { group, rollout, cohorts, progress, error } = status
+  const { group, rollout, cohorts, progress, findings, error } = status
+  for (const reason of listAlarms(status)) {
+    const { code, text, remedy } = FINDING_PROBLEMS[reason]
+    const count = findings.byReason[reason].length
+    yield {
+      code,
+      subject: group,
+      text: `${count} of ${progress.total} devices in the group "${group}" ${text}`,
+      remedy: `see "piko rollout get ${group}"; ${remedy}`,
+    }
+  }
+  // Nobody should retry or resume a build that was taken back.
+  if (status.isTakenBack) return
   const name = `the rollout of ${rollout.version} to the group "${group}"`
   if (progress.failed > 0) {
     yield {

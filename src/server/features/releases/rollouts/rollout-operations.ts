@@ -7,6 +7,7 @@ import { withWarning, WRITE_RESULT_PROPERTIES } from '../../../admin/api/propert
 import { integer, nonEmpty, object, optional, text } from '../../../admin/api/schema.ts'
 import type { WriteResult } from '../../../state/records/record-backend.ts'
 import {
+  listAttention,
   rolloutDetailSchema,
   rolloutListSchema,
   toRolloutDetail,
@@ -31,8 +32,10 @@ const listRollouts = operation({
   response: rolloutListSchema,
   respond: async (services: RolloutServices) => {
     const view = await RolloutView.fetch(services)
+    const statuses = view.list()
     return {
-      rollouts: view.list().map(toRolloutDocument),
+      rollouts: statuses.map(toRolloutDocument),
+      attention: listAttention(statuses),
       missing_nodes: view.summary.missingNodes,
     }
   },
@@ -44,7 +47,7 @@ const getRollout = operation({
   path: '/rollouts/{group}',
   scope: 'read',
   resource: 'rollout',
-  summary: 'Gets a rollout, with its devices by version and its failures.',
+  summary: 'Gets a rollout, with its devices by version and those that need attention.',
   params: GROUP_PARAMS,
   response: rolloutDetailSchema,
   respond: async (services: RolloutServices, { params: { group } }) => {

@@ -10,16 +10,20 @@ export type RolloutProgress = Readonly<
 >
 
 /** Counts how far a rollout has come among the cohorts of its group. */
-export function countProgress(rollout: Rollout, cohorts: readonly UpdateCohort[]): RolloutProgress {
+export function countProgress(
+  rollout: Rollout,
+  cohorts: readonly UpdateCohort[],
+  isTakenBack: boolean,
+): RolloutProgress {
   const progress = { total: 0, selected: 0, updated: 0, pending: 0, failed: 0 }
   for (const cohort of cohorts) {
-    const { buckets, failed } = cohort
-    const selectedCount = buckets.filter((bucket) => isSelected(bucket, rollout.percent)).length
-    progress.total += buckets.length
-    progress.selected += selectedCount
-    if (!needsUpdate(cohort, rollout)) progress.updated += buckets.length
-    else if (isCurrentFailure(failed, rollout)) progress.failed += buckets.length
-    else progress.pending += selectedCount
+    const { devices, failed } = cohort
+    const selected = devices.filter(({ update }) => isSelected(update.bucket, rollout.percent))
+    progress.total += devices.length
+    progress.selected += selected.length
+    if (!needsUpdate(cohort, rollout)) progress.updated += devices.length
+    else if (isCurrentFailure(failed, rollout)) progress.failed += devices.length
+    else if (!isTakenBack) progress.pending += selected.length
   }
   return progress
 }
@@ -33,8 +37,16 @@ export function needsUpdate({ version }: { readonly version: string }, rollout: 
   return version !== rollout.version && !isNewerVersion(version, rollout.version)
 }
 
+export function isAhead({ version }: UpdateCohort, rollout: Rollout): boolean {
+  return isNewerVersion(version, rollout.version)
+}
+
 export function countDevices(cohorts: readonly UpdateCohort[]): number {
-  return cohorts.reduce((sum, { buckets }) => sum + buckets.length, 0)
+  return cohorts.reduce((sum, { devices }) => sum + devices.length, 0)
+}
+
+export function countOffline(cohorts: readonly UpdateCohort[]): number {
+  return cohorts.reduce((sum, { offline }) => sum + offline, 0)
 }
 
 /** Counts the devices that run each version, with the highest version first. */
@@ -52,8 +64,8 @@ export function countVersions(
 /** Counts the devices that pin each key. */
 export function countKeys(cohorts: readonly UpdateCohort[]): { key: string; devices: number }[] {
   const counts = new Map<string, number>()
-  for (const { keys, buckets } of cohorts)
-    for (const key of new Set(keys)) counts.set(key, (counts.get(key) ?? 0) + buckets.length)
+  for (const { keys, devices } of cohorts)
+    for (const key of new Set(keys)) counts.set(key, (counts.get(key) ?? 0) + devices.length)
   return Array.from(counts, ([key, devices]) => ({ key, devices })).toSorted((a, b) =>
     compareNaturally(a.key, b.key),
   )

@@ -3,9 +3,11 @@ import { compareNaturally } from '#std/natural-order.ts'
 import { gather, reachableIds } from '../../../cluster/rpc/gather.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
 import type { UpdateCohort, UpdateSummary } from '../../update-reports.ts'
+import { type GroupFindings, inspectDevices } from './device-findings.ts'
 import {
   countDevices,
   countProgress,
+  isAhead,
   needsUpdate,
   type RolloutProgress,
 } from './rollout-progress.ts'
@@ -16,6 +18,7 @@ import {
   type ServedBuild,
 } from '../served-build.ts'
 import { isExpired, listSignatures, ROLLOUT, type Rollout } from '../update-records.ts'
+import { describeBuilds, type VersionBuilds } from './version-builds.ts'
 
 export interface RolloutStatus {
   readonly group: string
@@ -23,6 +26,10 @@ export interface RolloutStatus {
   readonly state: 'active' | 'paused' | 'complete' | OfferError['state']
   readonly cohorts: readonly UpdateCohort[]
   readonly progress: RolloutProgress
+  readonly findings: GroupFindings
+  readonly isTakenBack: boolean
+  /** True if the reports of some devices are missing or stale. */
+  readonly isPartial: boolean
   /** Set if a node cannot offer the version, unless the rollout is complete. */
   readonly error: OfferError | undefined
   readonly warnings: readonly string[]
@@ -32,7 +39,10 @@ export type RolloutServices = Pick<NodeServices, 'records' | 'calls' | 'table'> 
   readonly primary: Pick<PrimaryServices, 'features'>
 }
 
-const NO_REPORTS: UpdateSummary = { cohorts: [], failures: [], failureCount: 0, missingNodes: [] }
+export const OTHER_BUILD_REMEDY =
+  'devices never install a build of their own version, so release it under a higher version'
+
+const NO_REPORTS: UpdateSummary = { cohorts: [], truncatedGroups: new Set(), missingNodes: [] }
 
 /** A snapshot of what the nodes serve and the devices report, against which rollouts are judged. */
 export class RolloutView {
@@ -42,6 +52,7 @@ export class RolloutView {
   private readonly services: RolloutServices
   private readonly builds: ServedBuild[] = []
   private readonly oldNodeIds: string[] = []
+  private readonly buildsByVersion = new Map<string, VersionBuilds>()
 
   private constructor(services: RolloutServices, summary: UpdateSummary) {
     this.services = services
@@ -77,11 +88,15 @@ export class RolloutView {
 
   describe(group: string, rollout: Rollout): RolloutStatus {
     const cohorts = this.summary.cohorts.filter((cohort) => cohort.group === group)
-    const progress = countProgress(rollout, cohorts)
+    const { isTakenBack } = this.getBuilds(rollout.version)
+    const progress = countProgress(rollout, cohorts, isTakenBack)
+    const findings = inspectDevices(rollout, cohorts, (version) => this.getBuilds(version))
+    const { missingNodes, truncatedGroups } = this.summary
+    const isPartial = missingNodes.length > 0 || truncatedGroups.has(group)
     const isComplete = progress.total > 0 && progress.updated === progress.total
     const error = isComplete ? undefined : this.findError(rollout.version)
     const unpausedState = isComplete ? 'complete' : (error?.state ?? 'active')
-    const status = { group, rollout, cohorts, progress, error }
+    const status = { group, rollout, cohorts, progress, findings, isTakenBack, isPartial, error }
     const warnings = [...this.getWarnings(status)]
     return { ...status, state: rollout.paused ? 'paused' : unpausedState, warnings }
   }
@@ -94,12 +109,31 @@ export class RolloutView {
       return { state: 'not-served', text, remedy: 'upgrade all nodes' }
     }
     const signatures = listSignatures(this.services.records, version)
-    return this.builds.flatMap((build) => findOfferError(build, version, signatures) ?? [])[0]
+    const [error] = this.builds.flatMap((build) => findOfferError(build, version, signatures) ?? [])
+    if (!this.getBuilds(version).isTakenBack) return error
+    return { state: error?.state ?? 'unsigned', ...describeTakenBack(version) }
+  }
+
+  private getBuilds(version: string): VersionBuilds {
+    const builds =
+      this.buildsByVersion.get(version) ??
+      describeBuilds(this.services.records, this.builds, version)
+    this.buildsByVersion.set(version, builds)
+    return builds
   }
 
   private *getWarnings(status: Omit<RolloutStatus, 'state' | 'warnings'>): Iterable<string> {
-    const { group, rollout, cohorts, progress, error } = status
+    const { group, rollout, cohorts, progress, findings, isTakenBack } = status
+    const error = isTakenBack ? describeTakenBack(rollout.version) : status.error
     if (error !== undefined) yield `${error.text}; ${error.remedy}`
+    if (isTakenBack) return
+    const otherBuildCount = findings.byReason['other-build'].length
+    if (otherBuildCount > 0) {
+      yield (
+        `${otherBuildCount} of ${progress.total} devices run another build of ` +
+          `${rollout.version}; ${OTHER_BUILD_REMEDY}`
+      )
+    }
     if (progress.total === 0) {
       yield (
         `no known device is in the group "${group}"; devices join it with "piko install ` +
@@ -107,9 +141,7 @@ export class RolloutView {
       )
     } else if (rollout.percent > 0 && progress.selected === 0 && progress.updated < progress.total)
       yield `${rollout.percent}% selects no device of the group's ${progress.total}`
-    const newer = cohorts.filter(
-      (cohort) => cohort.version !== rollout.version && !needsUpdate(cohort, rollout),
-    )
+    const newer = cohorts.filter((cohort) => isAhead(cohort, rollout))
     if (newer.length > 0) {
       yield (
         `${countDevices(newer)} of ${progress.total} devices run a version newer than ` +
@@ -128,5 +160,12 @@ export class RolloutView {
           `(${signers.join(', ')})`
       )
     }
+  }
+}
+
+function describeTakenBack(version: string): Omit<OfferError, 'state'> {
+  return {
+    text: `${version} was taken back by a rollback statement`,
+    remedy: 'publish a fixed build, and roll that out',
   }
 }

@@ -6,7 +6,7 @@ import { RELEASE_OPERATIONS } from '../release-operations.ts'
 import { RolloutMonitor } from './rollout-monitor.ts'
 import { ROLLOUT_OPERATIONS } from './rollout-operations.ts'
 import type { RolloutServices } from './rollout-view.ts'
-import { RELEASE_SIGNATURE, ROLLOUT } from '../update-records.ts'
+import { RELEASE_ROLLBACK, RELEASE_SIGNATURE, ROLLOUT } from '../update-records.ts'
 
 /** The admin API, problems and events of agent updates. `downloads` serves the devices. */
 export const rollouts = definePrimaryFeature<RolloutServices>({
@@ -19,6 +19,7 @@ export const rollouts = definePrimaryFeature<RolloutServices>({
       recordHandlers: [
         recordHandler(ROLLOUT, () => monitor.invalidate()),
         recordHandler(RELEASE_SIGNATURE, () => monitor.invalidate()),
+        recordHandler(RELEASE_ROLLBACK, () => monitor.invalidate()),
       ],
       load: async () =>
         primary.features.updateReports?.onFailure((device) => {
