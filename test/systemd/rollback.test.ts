@@ -45,12 +45,14 @@ describe.concurrent('probation', () => {
     })
     await device.cutPower()
     await device.boot()
-    await device.expectUpdate(NEW_VERSION)
+    await device.untilRunning()
     device.setFault('process.exit(1)')
     await device.must(`systemctl kill --signal KILL piko-agent@app
       until grep -q crashed /var/lib/piko-update-app/status.json; do sleep 1; done`)
     expect(await device.expectUpdate(VERSION, 'crashed')).toContain('is skipped')
-    expect(await device.must('piko version; ls /run/systemd/system')).not.toMatch(/9\.0|probation/)
+    expect(await device.must('piko version; ls -R /{etc,run}/systemd/system')).not.toMatch(
+      /9\.0|probation|crashes/,
+    )
     await expectRotatedKey(device)
     await eventually(async () =>
       expect(await fleet.admin('piko rollout get default')).toContain('in its first hour'),
@@ -75,7 +77,7 @@ describe.concurrent('probation', () => {
       until [ $(systemctl show --value -p NRestarts piko-agent@app) -gt 4 ]; do sleep 1; done`)
     device.save(path, yaml)
     await device.untilRunning()
-    await device.must(CRASH_ONCE)
+    await device.must(`${CRASH_ONCE}; systemctl restart piko-agent@app`)
     expect(await device.must('wc -c < /run/piko-agent@app.service.crashes')).toBe('1')
 
     // Move the update back in time, until only the timer's last seconds are left.

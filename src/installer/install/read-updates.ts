@@ -20,7 +20,7 @@ import {
 } from './trusted-files.ts'
 import { LIB_DIR } from './unit-file.ts'
 import { updateFlags } from './update-flags.ts'
-import { listFingerprints, readUpdateSettings } from './update-settings.ts'
+import { getHighestVersion, listFingerprints, readUpdateSettings } from './update-settings.ts'
 
 /** Matches the body of a PEM public key. */
 const BASE64_KEY = /^M[A-Za-z\d+/\s]{56,}={0,2}$/
@@ -63,7 +63,7 @@ export function readUpdates(
     retired_keys: retiredKeys,
     refused_builds: installed?.refused_builds,
     // Other keys may belong to a fleet with other versions.
-    highest_version: keys === installed?.keys ? installed.highest_version : undefined,
+    highest_version: keys === installed?.keys ? getHighestVersion(installed) : undefined,
     group: config.updateGroup,
     interval_s: Math.ceil(config.updateIntervalMs / 1_000),
     node_mirror: (hasPinnedNode && env['PIKO_NODE_MIRROR']) || installed?.node_mirror,

@@ -5,6 +5,7 @@ import { listen } from '#io/net/socket/listen.ts'
 import { describeError, errorCode } from '#std/errors.ts'
 import type { CommandContext } from '#io/command/command.ts'
 import { ExitCode } from '#io/command/exit-code.ts'
+import { UsageError } from '#io/command/usage.ts'
 import { applyInstall } from './apply-install.ts'
 import { describeUpgrade } from './describe-upgrade.ts'
 import { lookUpId } from './file-access.ts'
@@ -12,11 +13,13 @@ import { readInstallation } from './installation.ts'
 import { keepProgram } from './kept-program.ts'
 import { compareListeners } from './listener-changes.ts'
 import { commandStep, LOCAL_MACHINE as machine } from './machine.ts'
+import { hashProgram } from './previous-program.ts'
 import type { ProgramFiles } from './program-plan.ts'
 import { readUpdates } from './read-updates.ts'
 import { getDetachedArguments, runDetached, withJournal } from './run-detached.ts'
 import { type InstallPlan, planInstall, type Service } from './service-plan.ts'
 import { formatSteps } from './systemd.ts'
+import { isRefusedBuild } from './update-settings.ts'
 
 const TCP_LISTEN_STATE = '0A'
 
@@ -36,6 +39,7 @@ export async function runInstall(
     program,
     machine,
   )
+  checkNotTakenBack(service, program)
   const plan = planInstall(service, program, machine)
   // The detached process plans again, once no other installation can change the machine.
   if (!isDryRun && getDetachedArguments(context) === undefined)
@@ -61,6 +65,13 @@ function getProgramFiles(): ProgramFiles {
   if (file.endsWith('.ts'))
     throw new Error('cannot install from source files; build the program first with "make piko"')
   return { file, node: process.execPath }
+}
+
+function checkNotTakenBack({ updates, keptProgram }: Service, { file }: ProgramFiles): void {
+  if (keptProgram !== undefined || !isRefusedBuild(updates, hashProgram(file))) return
+  throw new UsageError(
+    'this build was taken back; install another one, or turn updates off with --update-key none',
+  )
 }
 
 function formatPlan({ names }: Service, plan: InstallPlan): string {

@@ -21,7 +21,7 @@ export interface UpdateSettings {
   readonly retired_keys: readonly unknown[]
   /** The hashes of the programs that a rollback statement took back. */
   readonly refused_builds?: readonly unknown[] | undefined
-  /** The version from which the device last returned to a previous program, if that is higher. */
+  /** The highest version before the last downgrade. Only a later one may rotate the keys. */
   readonly highest_version?: string | undefined
   readonly group: string
   readonly interval_s: number

@@ -38,8 +38,9 @@ export async function applyRollbacks(
   )
   const target = { ...installed, settings }
   try {
-    if (settings !== installed.settings) applySteps(planUpdateFiles(slot, settings))
+    // This comes first, because it works on a full disk.
     dropRefusedPrevious(target)
+    if (settings !== installed.settings) applySteps(planUpdateFiles(slot, settings))
     const installedHash = hashProgram(join(slot.programDir, 'piko'))
     if (!isRefusedBuild(settings, installedHash)) return { target, outcome: 'unaffected' }
     context.print(`${names.unit} has ${version}, which was taken back.\n`)

@@ -7,7 +7,7 @@ import { isNewerVersion } from '#io/release/version-order.ts'
 import { readVersion } from '../install/describe-upgrade.ts'
 import { LOCAL_MACHINE as machine } from '../install/machine.ts'
 import { hashProgram, planKeepProgram } from '../install/previous-program.ts'
-import { getProbationPaths } from '../install/probation-plan.ts'
+import { getProbationPaths, planWatchCrashes } from '../install/probation-plan.ts'
 import { runTrial, type TrialResult } from '../install/run-trial.ts'
 import { getInstanceName } from '../install/service-names.ts'
 import { applySteps, RECONNECT_TIMEOUT_MS } from '../install/systemd.ts'
@@ -105,8 +105,10 @@ export function keepInstalledProgram(target: UpgradeTarget, attempt: number): vo
   const build = { version, sha256: hashProgram(join(previous.programDir, 'piko')) }
   if (isRefusedBuild(settings, build.sha256)) return
   const probation = { started_at_ms: Date.now(), attempt }
-  rmSync(getProbationPaths(names).crashes, { force: true })
-  applySteps(planKeepProgram({ from: previous, to: next }, { build, probation }, machine))
+  applySteps([
+    ...planKeepProgram({ from: previous, to: next }, { build, probation }, machine),
+    ...planWatchCrashes(names, machine),
+  ])
 }
 
 /** Restarts the agent from the staged slot. Rejects after a rollback. */
@@ -121,7 +123,10 @@ export async function activateRelease(
   const { names } = target
   const restart = { optionalEndpoints, ignoresRefusal: optionalEndpoints === 'all' }
   const result = await runTrial({ names, plan, restart }, context)
-  if (result.isCommitted) return result
+  if (result.isCommitted) {
+    rmSync(getProbationPaths(names).crashes, { force: true })
+    return result
+  }
   checkSpace(target)
   throw explainRollback(result)
 }
