@@ -185,6 +185,7 @@ class Upgrade {
       context.print('The agent has no tunnel, so the update waits until the next check.\n')
       return target.version
     }
+    keepInstalledProgram(target, attempt)
     // The try is counted in advance, in case the new version takes the machine down.
     const count = countTries(offer, this.state) + TRIES_BY_REASON.interrupted
     saveUpdateState(target.names, {
@@ -192,7 +193,6 @@ class Upgrade {
       deferred: undefined,
       tries: { version, attempt, count },
     })
-    keepInstalledProgram(target, attempt)
     context.print(`Restarting ${target.names.unit}.\n`)
     this.hasRestarted = true
     const { outcome } = await activateRelease(target, { plan, optionalEndpoints }, context)
