@@ -377,6 +377,9 @@ describe.concurrent('agent updates', () => {
     await expect(device.must('piko upgrade --name app')).rejects.toThrow('downgrade is refused')
     expect(await device.must('piko upgrade --name app-3')).toContain(`Upgraded to ${NEW_VERSION}`)
     await device.expectUpdate('10.0.0')
+    device.save('/opt/old', buildVersion(VERSION))
+    await device.must(`node /opt/old install agent http app-5 ${fleet.web} ${CONNECT_FLAGS} \
+      --connect.token-file token`)
     expect(await device.must('piko version')).toContain('10.0.0')
     await device.install('--update-key none')
     expect(await device.must(`systemctl list-units --all --no-legend 'piko-update*'`)).toBe('')

@@ -56,6 +56,9 @@ async function describeSignedBuild(
   if (manifest === undefined) return undefined
   const publicPem = createPublicKey(key).export({ type: 'spki', format: 'pem' }) as string
   if (!(await isSignedByAny(jws, parseUpdateKeys(publicPem))))
-    throw new UsageError(`${path} was not signed with --key-file; name the build itself`)
+    throw new UsageError(
+      `${path} was not signed with --key-file; name the build itself, or give --to the ` +
+        '<version>@<sha256> that "piko rollout get" prints',
+    )
   return { version: manifest.version, files: manifest.files, embeddedBundles: [] }
 }

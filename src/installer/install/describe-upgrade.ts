@@ -33,6 +33,8 @@ export function describeUpgrade(
         ...compareUpdates(service, machine),
         ...(service.keptProgram?.keepsNode === false ? ['Changed:   Node.js'] : []),
       ]
+  if (changes.some((line) => /^Removed: +"?--connect\.url=/.test(line)))
+    changes.push('This moves the agent. To serve both URLs, install each with its own --name.')
   const isKnown = service.keptProgram !== undefined && service.configFile === undefined
   const noChange = isKnown ? 'Nothing changes.' : 'No flags were changed.'
   return [

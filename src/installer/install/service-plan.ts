@@ -1,6 +1,9 @@
 import { join, resolve } from 'node:path'
 import { formatHostPort, type HostPort } from '#std/host-port.ts'
 import { UsageError } from '#io/command/usage.ts'
+import { isNewerVersion } from '#io/release/version-order.ts'
+import { VERSION } from '#std/version.ts'
+import { readVersion } from './describe-upgrade.ts'
 import { type FileAccess, planFileAccess, lookUpId } from './file-access.ts'
 import {
   getSlots,
@@ -248,6 +251,17 @@ function planReload(oldSockets: readonly string[], newSockets: readonly string[]
   ]
 }
 
+/** Whether the `piko` command must stay, because a rerun for another agent would downgrade it. */
+function isCommandNewer({ program, unit }: ServiceNames, machine: Machine): boolean {
+  const hasOtherAgent = listAgentNames(machine).some(
+    (name) => getAgentServiceNames(name).unit !== unit,
+  )
+  if (program !== 'agent' || !hasOtherAgent || machine.stat(PROGRAM_PATH) === undefined)
+    return false
+  const version = readVersion({ command: [PROGRAM_PATH], unitText: '' })?.split(' ')[0]
+  return isNewerVersion(version ?? VERSION, VERSION)
+}
+
 /** Plans making the unit on trial permanent, and removing the previous installation. */
 function planCommit(
   { names, privateFiles, variables, updates, keptProgram }: Service,
@@ -261,7 +275,7 @@ function planCommit(
   const needsBackup = machine.read(unitPath)?.toString().startsWith(INSTALL_MARKER) === false
   const isMissing = keptProgram?.isThisBuild === true && machine.stat(PROGRAM_PATH) === undefined
   const shared =
-    keptProgram?.keepsNode === true && !isMissing
+    (keptProgram?.keepsNode === true && !isMissing) || isCommandNewer(names, machine)
       ? { steps: [], notes: [] }
       : planSharedProgram(program, { programDir: next.programDir, unit }, machine)
   const hasSecrets = privateFiles.size + variables.size > 0

@@ -59,7 +59,7 @@ async function start(id = 'n1', flags = []) {
     /** Returns what install.sh prints if it refuses, and otherwise undefined. */
     getRefusal: async () => {
       const script = String((await get(INSTALL_SCRIPT_PATH)).body)
-      if (script.includes('install agent')) return undefined
+      if (script.includes('download()')) return undefined
       const { status, stderr } = spawnSync('sh', { input: script, encoding: 'utf8' })
       return `${status}: ${stderr}`
     },

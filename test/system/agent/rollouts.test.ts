@@ -249,7 +249,7 @@ test('a rollout is complete only while its devices run the build and are online'
   )
 
   device.report({ ...UPDATED, on_probation: true })
-  await expectHealth(cluster, 'complete')
+  await expectHealth(cluster, 'complete (1 updated in the last hour)')
   await publish(signProgram('c'.repeat(64)))
   expect((await piko('rollout set canary --percent 100')).stderr).toContain('a higher version')
   await expectHealth(cluster, 'degraded (1 on another build)', 'pump-1: other-build', [
@@ -257,6 +257,7 @@ test('a rollout is complete only while its devices run the build and are online'
   ])
 
   await piko(`release withdraw ${VERSION}`)
+  expect((await piko('rollout retry canary')).stderr).toContain(`${VERSION} was withdrawn`)
   await expectHealth(cluster, 'unconfirmed (1 on an unknown build)')
 
   await publish(signProgram(UPDATED.build.sha256))

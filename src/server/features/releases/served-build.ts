@@ -14,6 +14,8 @@ export interface ServedBuild {
   readonly files: readonly ServedFile[]
   /** Whether a rollback statement names one of the files. Older nodes omit it. */
   readonly isTakenBack?: boolean
+  /** Whether an operator has withdrawn the version. Older nodes omit it. */
+  readonly isWithdrawn?: boolean
 }
 
 export const SERVED_BUILD_CALL = defineCall<null, ServedBuild>({
@@ -66,6 +68,10 @@ export function findOfferError(
   if (build.isTakenBack === true) {
     const text = `${node} serves a build of ${version} that was taken back`
     return { state: 'unsigned', text, remedy: TAKEN_BACK_REMEDY }
+  }
+  if (build.isWithdrawn === true && signatures.length === 0) {
+    const remedy = `${TAKEN_BACK_REMEDY}, or publish a signature if it was withdrawn by mistake`
+    return { state: 'unsigned', text: `${version} was withdrawn`, remedy }
   }
   const remedy = getSignRemedy(signatures)
   const unexpired = signatures.filter(({ manifest }) => !isExpired(manifest))

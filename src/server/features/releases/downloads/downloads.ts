@@ -22,6 +22,7 @@ import {
   RELEASE_SIGNATURE,
   RELEASE_WITHDRAWAL,
   ROLLOUT,
+  isWithdrawn,
 } from '../update-records.ts'
 
 const COMMON_HEADERS = { 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' } as const
@@ -74,10 +75,10 @@ class Downloads implements DownloadRoute {
       const offer = buildUpdateOffer(this.node.records, build, group)
       return localReply(200, JSON_HEADERS, JSON.stringify(offer))
     }
-    const refusal = findRefusal(this.node.records, build)
+    const refusal = findRefusal(build)
     if (refusal !== undefined) {
       return path === INSTALL_SCRIPT_PATH
-        ? localReply(200, TEXT_HEADERS, renderRefusalScript(refusal))
+        ? localReply(200, TEXT_HEADERS, renderRefusalScript(refusal, url))
         : { ...requestError(410, 'this release was withdrawn'), headers: COMMON_HEADERS }
     }
     if (path === INSTALL_SCRIPT_PATH) {
@@ -108,6 +109,7 @@ class Downloads implements DownloadRoute {
       version: VERSION,
       files: files.map(({ name, sha256 }) => ({ name, sha256 })),
       isTakenBack: files.some(({ sha256 }) => takenBack.has(sha256)),
+      isWithdrawn: isWithdrawn(this.node.records, VERSION),
     }
   }
 

@@ -1,3 +1,4 @@
+import type { ReportedDevice } from '../../update-reports.ts'
 import { FINDING_REASONS, type FindingReason, isRecent } from './device-findings.ts'
 import { countDevices, countOffline, isAhead } from './rollout-progress.ts'
 import type { RolloutStatus } from './rollout-view.ts'
@@ -36,12 +37,21 @@ export function describeHealth(status: RolloutStatus): RolloutHeadline {
     count > 0 ? `${count} ${label}` : [],
   )
   if (isPartial) notes.push('some reports are missing')
+  const isConfirmed = notes.length === 0
+  const probationCount = cohorts
+    .filter(({ version }) => version === rollout.version)
+    .reduce((sum, { devices }) => sum + devices.filter(isOnProbation).length, 0)
+  if (probationCount > 0 && isConfirmed) notes.push(`${probationCount} updated in the last hour`)
   const summary = notes.join(', ')
   if (isTakenBack) return { health: notReturnedCount > 0 ? 'rolling-back' : 'rolled-back', summary }
   if (state === 'not-served' || state === 'unsigned') return { health: state, summary }
   if (progress.failed > 0 || listAlarms(status).length > 0)
     return { health: 'degraded', summary: rollout.paused ? `paused, ${summary}` : summary }
-  return { health: state === 'complete' && summary !== '' ? 'unconfirmed' : state, summary }
+  return { health: state === 'complete' && !isConfirmed ? 'unconfirmed' : state, summary }
+}
+
+function isOnProbation({ update, offlineForMs }: ReportedDevice): boolean {
+  return update.on_probation === true && offlineForMs === undefined
 }
 
 /** Lists the reasons that raise a problem. */
