@@ -7,7 +7,8 @@ import { formatKeptVersion } from './kept-program.ts'
 import type { ReloadPlan } from './reload-plan.ts'
 import { JOURNAL_TAG } from './run-detached.ts'
 import { runTrial, STATUS_TEXTS, type TrialResult } from './run-trial.ts'
-import type { InstallPlan, Service } from './service-plan.ts'
+import type { InstallPlan } from './service-plan.ts'
+import type { Service } from './service.ts'
 import {
   applySteps,
   canReload,

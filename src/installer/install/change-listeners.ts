@@ -35,7 +35,7 @@ import {
   type Settings,
 } from './read-service.ts'
 import { defaultStateDir, getAgentServiceNames, getInstanceName } from './service-names.ts'
-import type { Service } from './service-plan.ts'
+import type { Service } from './service.ts'
 
 /** The agent that a command asks for. The `name` and `stateDir` are empty unless they are given. */
 interface RequestedAgent extends AgentIdentity {

@@ -7,21 +7,12 @@ import { getSlots, readInstallation } from './installation.ts'
 import { commandStep, type Machine, type Step } from './machine.ts'
 import { hashProgram } from './previous-program.ts'
 import { planProgramCopy, type ProgramFiles } from './program-plan.ts'
-import type { Service } from './service-plan.ts'
+import type { KeptProgram, Service } from './service.ts'
 import { readUpdateSettings, UPDATE_SETTINGS_FILE } from './update-settings.ts'
 import type { UpdateSettings } from './update-settings.ts'
 
 /** The first version that has `piko upgrade`, and reports a failed reload in its status. */
 const UPDATER_VERSION = '0.6.0'
-
-/** The installed program, if an installation keeps it. */
-export interface KeptProgram {
-  /** As `piko version` prints it. Undefined if the program does not run. */
-  readonly version: string | undefined
-  /** Whether it is the same build as this installer. */
-  readonly isThisBuild: boolean
-  readonly keepsNode: boolean
-}
 
 /**
  * Decides whether a service keeps its installed program. It does if the installer is the same

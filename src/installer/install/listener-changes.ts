@@ -3,20 +3,7 @@ import { getSlots, readInstallation } from './installation.ts'
 import { readAgentInvocation } from './installed-agents.ts'
 import { type ListenerArguments, readListeners } from './listener-files.ts'
 import type { Machine } from './machine.ts'
-import type { Service } from './service-plan.ts'
-
-/** How an installation changes an agent's listeners, by endpoint ID. */
-export interface ListenerChanges {
-  readonly added: readonly string[]
-  readonly changed: readonly string[]
-  readonly removed: readonly string[]
-  readonly kept: readonly string[]
-  /** Whether every listener in `changed` is a network listener, before and after. */
-  readonly changesOnlyNetworks: boolean
-  /** The allowlist entries that an endpoint gains and loses, each as `<entry> on <endpoint>`. */
-  readonly allowed: readonly string[]
-  readonly disallowed: readonly string[]
-}
+import type { ListenerChanges, Service } from './service.ts'
 
 /**
  * Compares a service's listeners with the installed ones. Returns undefined if they are the same,

@@ -31,7 +31,7 @@ import {
   SERVER_SERVICE_NAMES,
   type ServiceNames,
 } from './service-names.ts'
-import type { Service } from './service-plan.ts'
+import type { Service } from './service.ts'
 import { isClusterNode } from './socket-units.ts'
 
 /**

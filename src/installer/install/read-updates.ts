@@ -11,7 +11,7 @@ import { getSlots } from './installation.ts'
 import { selectFlags } from './listener-files.ts'
 import type { Machine } from './machine.ts'
 import { AGENT_SCHEMAS, type InstallInvocation } from './read-service.ts'
-import type { Service } from './service-plan.ts'
+import type { Service } from './service.ts'
 import {
   findUntrustedEntry,
   getNonServiceWriters,

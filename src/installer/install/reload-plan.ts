@@ -6,7 +6,7 @@ import { readAgentInvocation } from './installed-agents.ts'
 import { reportsFailedReload } from './kept-program.ts'
 import { isListenerFile, LISTENER_ARGUMENTS_FILE, LISTENER_CONFIG_FILE } from './listener-files.ts'
 import { commandStep, type Machine, type Step } from './machine.ts'
-import type { Service } from './service-plan.ts'
+import type { Service } from './service.ts'
 import { readUpdateSettings } from './update-settings.ts'
 
 /** In the order of writing. The agent and the next installation both follow the last one. */

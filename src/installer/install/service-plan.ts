@@ -1,5 +1,5 @@
 import { join, resolve } from 'node:path'
-import { formatHostPort, type HostPort } from '#std/host-port.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { UsageError } from '#io/command/usage.ts'
 import { isNewerVersion } from '#io/release/version-order.ts'
 import { VERSION } from '#std/version.ts'
@@ -14,8 +14,8 @@ import {
   listAgentNames,
 } from './installation.ts'
 import { readAgentInvocation } from './installed-agents.ts'
-import { type KeptProgram, planProgramDir } from './kept-program.ts'
-import type { ListenerChanges } from './listener-changes.ts'
+import { planProgramDir } from './kept-program.ts'
+import type { Service } from './service.ts'
 import { readListeners } from './listener-files.ts'
 import { commandStep, fileStep, type Machine, type Step } from './machine.ts'
 import { planSharedProgram, type ProgramFiles } from './program-plan.ts'
@@ -38,38 +38,8 @@ import {
   UNIT_DIR,
 } from './unit-file.ts'
 import { getStatusDirective, planUpdateFiles, planUpdateTimer } from './update-plan.ts'
-import type { UpdateSettings } from './update-settings.ts'
 
 const SOCKET_TEMPLATE_PATH = join(UNIT_DIR, SOCKET_TEMPLATE_NAME)
-
-/** A program and the settings to run it with. `argv` contains no secrets. */
-export interface Service {
-  readonly names: ServiceNames
-  readonly argv: readonly string[]
-  /** The contents of the slot's `privateDir`, by file name. */
-  readonly privateFiles: ReadonlyMap<string, string | Buffer>
-  readonly variables: ReadonlyMap<string, string>
-  readonly cwd: string
-  readonly configFile: string | undefined
-  /** The files that the service reads in place. */
-  readonly referencedFiles: readonly string[]
-  /** The Unix sockets that an agent forwards to. */
-  readonly unixSockets: readonly string[]
-  /** The state directory. Empty for an agent that does not use enrollment. */
-  readonly stateDir: string
-  readonly gracePeriodMs: number
-  readonly isClusterNode: boolean
-  /** The addresses for systemd to keep open while the service restarts. */
-  readonly socketAddresses: readonly HostPort[]
-  /** Notes to print for the operator. */
-  readonly notes: readonly string[]
-  /** Whether it has the installed agent's settings, apart from those that the command sets. */
-  readonly keepsSettings?: boolean
-  readonly listenerChanges?: ListenerChanges | undefined
-  readonly keptProgram?: KeptProgram
-  /** Set for an agent with automatic updates. */
-  readonly updates?: UpdateSettings | undefined
-}
 
 /**
  * The steps of an installation, by phase.
