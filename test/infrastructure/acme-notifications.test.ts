@@ -222,7 +222,9 @@ test('after one account asks for 100 names, production and another account get c
   await eventually(async () =>
     expect(await fetchEndpointStatus(ann, 'public-ann--next')).toMatchObject({
       certificate: 'failed',
-      certificate_reason: expect.stringMatching(/ before .*account ann's weekly quota of 1 /),
+      certificate_reason: expect.stringMatching(
+        / before .*account ann's weekly quota of 1 .*have a certificate: public-ann--\d+$/,
+      ),
     }),
   )
   await listenAs('--user bob', ['public-bob--web'])

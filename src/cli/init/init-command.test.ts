@@ -361,3 +361,8 @@ test('piko init says when shares are not isolated', async () => {
   await expect(initWith('example.com')).rejects.toThrow('must not contain --domain')
   await expect(initWith('')).rejects.toThrow('must not be empty')
 })
+
+test('piko init states the limit on new URLs, unless there is a wildcard certificate', async () => {
+  expect(await init(newDir())).toMatch(/40 a week: up to 20 for shares,\nand 5 for one account/)
+  expect(await init(newDir(), { wildcard: 'true' })).not.toContain('a week')
+})

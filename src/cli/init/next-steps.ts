@@ -1,4 +1,6 @@
 import { join } from 'node:path'
+import { getShareQuotas } from '#server/features/acme/ordering/weekly-budget.ts'
+import { WEEKLY_BUDGET_DEFAULT } from '#server/features/acme/settings.ts'
 import { shellQuote } from '#std/shell-quote.ts'
 import {
   getNameServerAddress,
@@ -91,7 +93,7 @@ and only that account can listen on them. To give a person an account:
 
 They run "piko login https://${host} --token-file ann.token", then "piko http 3000".
 ${describeShareDomain(config)}
-`
+${describeUrlLimit(config)}`
 }
 
 function describeShareDomain(config: InitConfig): string {
@@ -105,10 +107,24 @@ function describeShareDomain(config: InitConfig): string {
     : `Shares are served only at subdomains of ${shareDomain}.`
 }
 
+function describeUrlLimit(config: InitConfig): string {
+  if (hasWildcard(config)) return ''
+  const { sharesQuota, accountQuota } = getShareQuotas(WEEKLY_BUDGET_DEFAULT)
+  return `
+Each new URL needs a certificate, so Piko allows ${WEEKLY_BUDGET_DEFAULT} a week: up to ${sharesQuota} for shares,
+and ${accountQuota} for one account. Each port, --name, --password and --private takes one.
+"piko init --wildcard" removes this limit.
+`
+}
+
+function hasWildcard(config: InitConfig): boolean {
+  const hasDns = config.acme.dns.hook !== '' || getNameServerAddress(config) !== undefined
+  return hasDns || isBehindController(config)
+}
+
 function describeEndpoint(config: InitConfig): string {
   if (config.privateProxy) return 'The proxy port is private, so run curl in a pod.'
-  const hasWildcard = config.acme.dns.hook !== '' || getNameServerAddress(config) !== undefined
-  return hasWildcard || isBehindController(config)
+  return hasWildcard(config)
     ? 'One certificate serves all endpoints.'
     : 'The endpoint gets its certificate a few seconds after the agent connects.'
 }

@@ -22,6 +22,8 @@ import { CERTIFICATE_RECORD, PROGRESS_RECORD } from './records.ts'
 const CHECK_INTERVAL_MS = 1_000
 /** The maximum number of tunnels that are asked to reconnect in one check interval. */
 const REDIALS_MAX = 50
+/** A notice must fit in a header. */
+const LISTED_NAMES_MAX = 10
 
 /**
  * Notifies listeners of host names that will not get a certificate. Each process uses only its
@@ -67,9 +69,7 @@ export class CertificateNotices {
     if (!this.config.proxy.tls.acme) return undefined
     const { records } = this.node
     const names = [host, host.replace(/^[^.]+/, '*')]
-    const isIssued = (name: string) =>
-      (records.get(CERTIFICATE_RECORD, name)?.value.notAfterMs ?? 0) > Date.now()
-    if (names.some(isIssued)) return { certificate: 'ready' }
+    if (names.some((name) => this.isIssued(name))) return { certificate: 'ready' }
     const [order] = names.flatMap((name) => records.get(PROGRESS_RECORD, name)?.value ?? [])
     if (order !== undefined) return { certificate: order.failures > 0 ? 'failed' : 'pending' }
     if (this.getWantedNames().isCovered('proxy', host)) return { certificate: 'pending' }
@@ -138,12 +138,31 @@ export class CertificateNotices {
       }
     }
     if (!this.isNewName(host)) return undefined
-    const deferral = this.getBudget().findDeferral(host, this.getWantedNames().getOwner(routeKey))
+    const [budget, owner] = [this.getBudget(), this.getWantedNames().getOwner(routeKey)]
+    const deferral = budget.findDeferral(host, owner)
     if (deferral === undefined) return undefined
     const { reason, retryAtMs } = deferral
     const retryClause = retryAtMs === undefined ? '' : ` before ${formatTimestamp(retryAtMs)}`
-    const notice = `${host} cannot get a certificate${retryClause}: ${reason}`
+    const reusable = this.describeIssuedNames(budget.listAccountNames(host, owner))
+    const notice = `${host} cannot get a certificate${retryClause}: ${reason}${reusable}`
     return { host, notice, isFinal: retryAtMs === undefined }
+  }
+
+  /** Names the hosts that an account can reuse without a new order. */
+  private describeIssuedNames(names: readonly string[]): string {
+    const labels = names
+      .filter((name) => this.isIssued(name))
+      .map((name) => name.replace(/\..*/, ''))
+      .toSorted()
+    if (labels.length === 0) return ''
+    const rest =
+      labels.length > LISTED_NAMES_MAX ? ` and ${labels.length - LISTED_NAMES_MAX} more` : ''
+    const list = labels.slice(0, LISTED_NAMES_MAX).join(', ')
+    return `. Your names that already have a certificate: ${list}${rest}`
+  }
+
+  private isIssued(name: string): boolean {
+    return (this.node.records.get(CERTIFICATE_RECORD, name)?.value.notAfterMs ?? 0) > Date.now()
   }
 
   /**

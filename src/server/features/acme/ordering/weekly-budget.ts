@@ -22,6 +22,14 @@ const ONE_ACCOUNT_FRACTION = 1 / 4
 /** Stands in for a tenant ID in the usage keys. No tenant ID contains a space. */
 const ALL_ACCOUNTS = 'all accounts'
 
+/** Returns how many new names all accounts together, and one account, may use in a week. */
+export function getShareQuotas(
+  weeklyBudget: number,
+): Record<'sharesQuota' | 'accountQuota', number> {
+  const sharesQuota = Math.floor(weeklyBudget * ALL_ACCOUNTS_FRACTION)
+  return { sharesQuota, accountQuota: Math.ceil(sharesQuota * ONE_ACCOUNT_FRACTION) }
+}
+
 const FIX_HINT = 'set acme.dns to cover all endpoints with one wildcard certificate'
 
 /** Why the first certificate order for a host name is deferred. */
@@ -63,6 +71,8 @@ export class WeeklyBudget {
    */
   private readonly usage = new Map<string, { count: number; firstMs: number }>()
   private readonly failingCounts = new Map<string, number>()
+  /** The host names that each account has ordered, in any week. */
+  private readonly namesByAccount = new Map<string, string[]>()
   private nameCount: number
 
   constructor(options: WeeklyBudgetOptions) {
@@ -72,15 +82,25 @@ export class WeeklyBudget {
 
   count(name: string, order: Owner & Pick<OrderProgress, 'admittedMs'>): void {
     const { admittedMs } = order
+    const { group, account } = this.findOwner(name, order)
+    if (account !== undefined) {
+      const names = this.namesByAccount.get(account) ?? []
+      names.push(name)
+      this.namesByAccount.set(account, names)
+    }
     if (admittedMs + WEEK_MS <= this.options.nowMs) return
     const domain = getRegisteredDomain(name)
-    const { group, account } = this.findOwner(name, order)
     const keys = [domain, `${domain} ${group}`]
     if (account !== undefined) keys.push(`${domain} ${group} ${account}`)
     for (const key of keys) {
       const { count, firstMs } = this.usage.get(key) ?? { count: 0, firstMs: admittedMs }
       this.usage.set(key, { count: count + 1, firstMs: Math.min(firstMs, admittedMs) })
     }
+  }
+
+  /** Lists the host names that have been ordered for the account that owns `name`, if any. */
+  listAccountNames(name: string, owner: Owner): readonly string[] {
+    return this.namesByAccount.get(this.findOwner(name, owner).account ?? '') ?? []
   }
 
   /** Records that the first certificate order for a host name is failing. */
@@ -129,8 +149,7 @@ export class WeeklyBudget {
       }
     }
     if (account !== undefined) {
-      const sharesQuota = Math.floor(limitPerDomain * ALL_ACCOUNTS_FRACTION)
-      const accountQuota = Math.ceil(sharesQuota * ONE_ACCOUNT_FRACTION)
+      const { sharesQuota, accountQuota } = getShareQuotas(limitPerDomain)
       // The narrowest limit comes first, because it is the last to free up.
       const deferral = checkLimit(
         `${domain} ${group} ${account}`,
