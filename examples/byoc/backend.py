@@ -10,16 +10,16 @@ import os
 import re
 import sys
 import time
-from http.client import HTTPConnection, HTTPSConnection
+from functools import cache
 from pathlib import Path
 from typing import Any, Optional
-from urllib.parse import urlsplit
+from urllib.request import HTTPCookieProcessor, HTTPHandler, HTTPSHandler, OpenerDirector, Request
 
 import jwt
 import psycopg
 
-ADMIN_URL = os.environ.get("PIKO_ADMIN_URL", "http://localhost:8002")
-PROXY_URL = os.environ.get("PIKO_URL", "http://localhost:8000")
+ADMIN_URL = os.environ.get("PIKO_ADMIN_URL", "http://localhost:8002").rstrip("/")
+PROXY_URL = os.environ.get("PIKO_URL", "http://localhost:8000").rstrip("/")
 SOCKS_PORT = os.environ.get("SOCKS_PORT", "1080")
 SIGNING_KEY = Path(os.environ.get("SIGNING_KEY_FILE", "piko/signing.pem"))
 ADMIN_TOKEN = Path("backend.token")
@@ -76,7 +76,9 @@ def get(customer: str, path: str) -> str:
         "x-piko-endpoint": "orders",
         "x-piko-authorization": f"Bearer {sign_token(customer)}",
     }
-    status, body = send(PROXY_URL, "GET", path, headers)
+    # Without the slash, a path could change the host, and take the token there.
+    url = f"{PROXY_URL}/{path.removeprefix('/')}"
+    status, body = send(get_client(customer), Request(url, headers=headers))
     if status != 200:
         raise BackendError(f"HTTP {status}: {body}")
     return body.rstrip("\n")
@@ -120,25 +122,35 @@ def call_admin(method: str, path: str, body: Any = None, ignored_status: int = 0
         "authorization": f"Bearer {ADMIN_TOKEN.read_text().strip()}",
         "content-type": "application/json",
     }
-    status, text = send(ADMIN_URL, method, f"/api/v1{path}", headers, json.dumps(body or {}))
+    data = json.dumps(body or {}).encode()
+    request = Request(f"{ADMIN_URL}/api/v1{path}", data, headers, method=method)
+    status, text = send(create_client(), request)
     if status not in (200, ignored_status):
         raise BackendError(f"{method} {path}: HTTP {status}: {text}")
     return json.loads(text)
 
 
-def send(
-    base_url: str, method: str, path: str, headers: dict[str, str], body: Optional[str] = None
-) -> tuple[int, str]:
-    """Sends one request. It follows no redirect, which could take the token to another host."""
-    url = urlsplit(base_url)
-    connection_type = HTTPSConnection if url.scheme == "https" else HTTPConnection
-    connection = connection_type(url.netloc, timeout=30)
-    try:
-        connection.request(method, path, body, headers)
-        response = connection.getresponse()
+@cache
+def get_client(customer: str) -> OpenerDirector:
+    """Returns the customer's own HTTP client.
+
+    All customers' services have the same URL, so a shared client would send one customer's cookies
+    to another.
+    """
+    return create_client()
+
+
+def create_client() -> OpenerDirector:
+    """The client follows no redirect, which could take a token to another host."""
+    client = OpenerDirector()
+    for handler in [HTTPHandler(), HTTPSHandler(), HTTPCookieProcessor()]:
+        client.add_handler(handler)
+    return client
+
+
+def send(client: OpenerDirector, request: Request) -> tuple[int, str]:
+    with client.open(request, timeout=30) as response:
         return response.status, response.read().decode(errors="replace")
-    finally:
-        connection.close()
 
 
 def find_customer(customer: str) -> dict[str, Any]:

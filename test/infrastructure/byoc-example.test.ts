@@ -73,7 +73,7 @@ async function startNodes(dir: string) {
 async function startVendor() {
   const cwd = makeStateDir()
   const nodes = await startNodes(cwd)
-  const scopes = '--admin=tenant:write,join-key:write,service:write'
+  const scopes = '--admin=tenant:write,join-key:write,service:write,device:read'
   const token = await runPiko([
     'token',
     'create',
@@ -103,7 +103,9 @@ async function startVendor() {
 async function onboard({ nodes, backend }, name: string) {
   const postgres = await startPostgres()
   await postgres.query(`select '${name}' as name into customer; create table orders (id int)`)
-  const service = await startService((_, response) => response.end(`orders of ${name}`))
+  const service = await startService(({ headers: { cookie = '' } }, response) =>
+    response.setHeader('set-cookie', `session=${name}`).end(`orders of ${name}${cookie}`),
+  )
   const [http, db] = [service, postgres].map(({ port }) => `127.0.0.1:${port}`)
   const { port } = await freePorts('port')
   const key = await backend('sign-up', name, `--http=${http}`, `--db=${db}`, `--db-port=${port}`)
@@ -131,6 +133,11 @@ test('a transaction commits although customers come and go and the nodes restart
       await run('java', '-cp', JDBC_JAR, `${EXAMPLE}/java/Query.java`, name, SELECT_NAME),
     ).toBe(name)
   }
+
+  const calls = 'import backend\nfor c in ["acme", "globex", "acme"]: print(backend.get(c, "/"))'
+  expect(await run(PYTHON, '-c', calls)).toBe(
+    'orders of acme\norders of globex\norders of acmesession=acme',
+  )
 
   const transaction = start(PYTHON, '-c', TRANSACTION)
   onTestFinished(() => void transaction.child.kill())

@@ -57,6 +57,14 @@ interface CustomSpec<Item, Flags extends Section> extends CommandSpec<Flags> {
   readonly run: (invocation: ApiInvocation<Flags>) => Promise<void>
 }
 
+interface ListSpec<Item, Flags extends Section> extends Omit<
+  CommandSpec<Flags> & RequestSpec<Flags>,
+  'name' | 'route'
+> {
+  /** Applies the flags for which the route has no query parameter. */
+  readonly isListed?: (item: Item, flags: ConfigOf<Flags>) => boolean
+}
+
 interface GetSpec<Item, Flags extends Section> extends CommandSpec<Flags>, RequestSpec<Flags> {
   readonly of?: Collection<Item>
 }
@@ -82,14 +90,19 @@ interface WriteSpec<Item, Flags extends Section> extends GetSpec<Item, Flags> {
 /** Defines the command that prints a collection. */
 export function listCommand<Item, Flags extends Section>(
   collection: Collection<Item>,
-  spec: Omit<CommandSpec<Flags> & RequestSpec<Flags>, 'name' | 'route'>,
+  { isListed = () => true, ...spec }: ListSpec<Item, Flags>,
 ): ApiCommand[] {
   return customCommand<Item, Flags>({
     ...spec,
     name: collection.command,
     routes: [collection.route],
-    run: async ({ api, output, flags }) =>
-      output.list(collection, await api.list(collection, spec.query?.(flags))),
+    async run({ api, output, flags }) {
+      const items = await api.list(collection, spec.query?.(flags))
+      output.list(
+        collection,
+        items.filter((item) => isListed(item, flags)),
+      )
+    },
   })
 }
 

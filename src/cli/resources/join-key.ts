@@ -14,6 +14,7 @@ import { formatDuration } from '#std/duration.ts'
 import { customCommand, listCommand, writeCommand } from '../api/api-command.ts'
 import { type ApiSession, type Collection, omitEmpty } from '../api/api-session.ts'
 import type { Command } from '#io/command/command.ts'
+import { tenantFilter } from '../api/scope-flags.ts'
 import { getWriteWarnings } from '../api/status-output.ts'
 import { formatAge } from '../api/terminal-table.ts'
 import { fetchClientCommands } from '../api/fetch-client-commands.ts'
@@ -145,6 +146,9 @@ export const COMMANDS: readonly Command[] = [
     oldName: 'admin join-key list',
     summary: 'List join keys and their usage',
     description: 'The newest keys come first. Their secrets are not shown.',
+    examples: ['', '--tenant acme'],
+    flags: section({ tenant: tenantFilter }),
+    isListed: (key, { tenant }) => tenant === '' || key.tenant_id === tenant,
   }),
   writeCommand({
     name: 'join-key delete',

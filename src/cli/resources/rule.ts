@@ -11,6 +11,7 @@ import {
 import { type AuditChanges, formatAuditChanges } from '#server/base/events/admin-action.ts'
 import type { RuleDocument } from '#server/features/access/rule-documents.ts'
 import type { ExplanationDocument } from '#server/features/access/rule-operations.ts'
+import { coversPattern } from '#server/ingress/balancing/endpoint-pattern.ts'
 import { customCommand, listCommand } from '../api/api-command.ts'
 import { type Collection, omitEmpty } from '../api/api-session.ts'
 import { filter } from '../api/scope-flags.ts'
@@ -71,6 +72,11 @@ export const COMMANDS: readonly Command[] = [
     summary: 'List access rules',
     description:
       'The first rule that matches decides. Rules from the configuration file have no name.',
+    examples: ['', '--tenant acme'],
+    flags: section({
+      tenant: filter("Show only the rules that apply to this tenant's endpoints."),
+    }),
+    isListed: (rule, { tenant }) => tenant === '' || coversPattern(rule.tenant ?? '', tenant),
   }),
   customCommand({
     ...ONE_RULE,

@@ -6,11 +6,14 @@ import {
   isClusterWideScope,
 } from '#io/auth/tokens/admin-scopes.ts'
 import { serve } from '#sdk/index.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { KeyServer } from '../../support/auth/key-server.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
-import { enrollAt, startEnrollingNode } from '../../support/piko/enrollment.ts'
+import { startNodeProcess } from '../../support/piko/cluster.ts'
+import { enrollAt, ENROLLING, startEnrollingNode } from '../../support/piko/enrollment.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 import { eventually } from '../../support/runner/eventually.ts'
 
 /** The operations come from the OpenAPI document, so a new one cannot be left out. */
@@ -262,6 +265,26 @@ test('a signup backend manages tenants without keys, and nothing that widens its
   expect(await api.call('deleteTenant', keyed)).toMatchObject(DENIED)
   expect(await api.call('createTenant', { body: { id: 'keyed' } })).toMatchObject({ status: 409 })
   await api.get('deleteTenant', { params })
+})
+
+test('without a quorum, a scoped deletion of a tenant names the way out', async () => {
+  const flags = [`--admin.auth.hmac-secret-key=${adminKey.verifier}`]
+  const first = await startNodeProcess('n1', [...ENROLLING, `--state-dir=${makeStateDir()}`])
+  const node = await startEnrollingNode('n2', [
+    ...flags,
+    `--cluster.join=${formatHostPort(first.gossip)}`,
+  ])
+  const api = new ApiClient(node, bearer(await scoped(['tenant:write'])))
+  await eventually(async () => api.get('createTenant', { body: { id: 'acme' } }))
+  await first.program.stop('SIGKILL')
+  const params = { id: 'acme' }
+  await eventually(async () =>
+    expect((await api.call('deleteTenant', { params })).body).toMatchObject({
+      code: 'no-quorum',
+      message: expect.stringContaining('An admin token without scopes'),
+    }),
+  )
+  await new ApiClient(node, bearer(fullToken)).get('deleteTenant', { params })
 })
 
 test('a scoped token cannot write or change a rule that acts on the node', async () => {

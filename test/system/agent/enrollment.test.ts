@@ -287,6 +287,7 @@ test('the CLI creates a join key, enrolls with it, lists it and removes the agen
   const { stdout: token } = await piko(enroll, { PIKO_JOIN_KEY: made.stdout })
   await (await listenOn('pump-1.db', { url: node.url, token })).shutdown()
   expect((await piko('admin join-key list --output table')).stdout).toMatch(/pump-\* +- +1 +1 /)
+  expect(JSON.parse((await piko('join-key list --tenant acme --json')).stdout)).toEqual([])
   expect(await piko('admin agent remove pump-1')).toMatchObject({ code: 0 })
   const refused = await piko(enroll)
   expect(refused).toMatchObject({ code: 1, stdout: '', stderr: expect.stringMatching('removed') })

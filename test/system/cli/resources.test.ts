@@ -122,6 +122,13 @@ test('an empty list is a notice on a terminal, and [] in JSON', async () => {
   expect(await json('status endpoints')).toEqual({ endpoints: [] })
 })
 
+test("rule list --tenant shows the rules that apply to the tenant's endpoints", async () => {
+  const { piko, json } = await start()
+  for (const flags of ['a', 'b --tenant acme', 'c --tenant ac*', 'd --tenant globex'])
+    await piko(`rule set ${flags} --endpoint web --yes`)
+  expect((await json('rule list --tenant acme')).map(({ name }) => name)).toEqual(['b', 'c'])
+})
+
 test('rule set needs --yes to override a stricter rule, and update keeps other settings', async () => {
   const { run, piko, json } = await start()
   await piko('rule set payroll --endpoint dev-payroll')

@@ -1,6 +1,6 @@
 import { tenantSection } from '#io/auth/settings.ts'
 import { WRITE_RESULT_PROPERTIES, unknownTenantError } from '../../admin/api/property-schemas.ts'
-import type { ApiError } from '../../admin/api/api-error.ts'
+import { ApiError, toApiError } from '../../admin/api/api-error.ts'
 import { operation } from '../../admin/api/operation.ts'
 import {
   type InputSchema,
@@ -230,7 +230,8 @@ const createTenant = operation({
   auditFields: ({ id }) => ({ 'target-id': id }),
   response: writeResultSchema,
   respond: async (store: TenantStore, { body: { id, ...rest }, isScoped }) =>
-    checkScopedSettings(isScoped, Object.keys(rest)) ?? store.create(id, rest, isScoped),
+    checkScopedSettings(isScoped, Object.keys(rest)) ??
+    explainQuorum(store.create(id, rest, isScoped), isScoped),
 })
 
 const putTenant = operation({
@@ -270,7 +271,10 @@ const updateTenant = operation({
   response: writeResultSchema,
   respond: async (store: TenantStore, { params: { id }, body, isScoped }) => {
     const settingNames = [...Object.keys(body.set ?? {}), ...(body.unset ?? [])]
-    return checkScopedSettings(isScoped, settingNames) ?? store.update(id, body, isScoped)
+    return (
+      checkScopedSettings(isScoped, settingNames) ??
+      explainQuorum(store.update(id, body, isScoped), isScoped)
+    )
   },
 })
 
@@ -284,16 +288,29 @@ const deleteTenant = operation({
   description:
     "Also deletes the tenant's enrolled agents, join keys, network services and captures. " +
     'Its tokens and access rules stay unusable, even for a new tenant with the same ID. If the ' +
-    'status is 503, retry the request to complete the deletion.',
+    'status is 503, retry the request to complete the deletion. Without PostgreSQL, a scoped ' +
+    'token needs a quorum for it.',
   params,
   response: writeResultSchema,
-  respond: async (store: TenantStore, { params: { id }, isScoped }) => store.delete(id, isScoped),
+  respond: async (store: TenantStore, { params: { id }, isScoped }) =>
+    explainQuorum(store.delete(id, isScoped), isScoped),
 })
 
 /**
  * A scoped token may set only a tenant's limits. Keys, domains and hosts would let it take over the
  * traffic of others.
  */
+/** A scoped write needs a quorum, to be sure that the tenant has no keys. Others do not. */
+async function explainQuorum(write: WriteOutcome, isScoped: boolean): WriteOutcome {
+  if (!isScoped) return write
+  return write.catch((cause: unknown) => {
+    const error = toApiError(cause)
+    if (error.code !== 'no-quorum') throw cause
+    const remedy = 'An admin token without scopes can make this change without a quorum'
+    return new ApiError(error.code, `${error.message}. ${remedy}`, error.error)
+  })
+}
+
 function checkScopedSettings(isScoped: boolean, names: readonly string[]): ApiError | undefined {
   const forbiddenName = names.find((name) => name.split('.')[0] !== 'limits')
   if (!isScoped || forbiddenName === undefined) return undefined
