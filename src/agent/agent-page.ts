@@ -65,8 +65,8 @@ const EDIT_DENIED_ERROR = requestError(
   'only the user who runs the agent can edit requests, and not through a proxy',
 )
 
-/** Fits the largest body in JSON escapes, with its headers. */
-const EDIT_BYTES_MAX = 512 * 1024
+/** An edit may be this many times the body limit, which fits JSON escapes and the headers. */
+const EDIT_SIZE_FACTOR = 8
 
 const RUNNING_REPLAYS_MAX = 100
 
@@ -131,10 +131,10 @@ export class AgentPage {
   }
 
   private async respondForRecording(request: LocalRequest, id: number): Promise<Reply> {
-    const { workers } = this.options
+    const { workers, history } = this.options
     const recorder = workers !== undefined && getProcessIndex(id) > 0 ? workers : this
     if (request.method === 'POST') {
-      const body = await request.readBody(EDIT_BYTES_MAX)
+      const body = await request.readBody(EDIT_SIZE_FACTOR * history.budget.bodyBytesMax)
       if (typeof body === 'string') return requestError(413, 'the edited request is too large')
       const edit = parseRequestEdit(body.toString())
       if (typeof edit === 'string') return requestError(400, edit)

@@ -89,6 +89,8 @@ export interface AgentOptions {
   /** Whether no other agent serves this agent's endpoints, as is the case for a share. */
   readonly isSoleUpstream?: boolean
   readonly inspectorUsers?: InspectorUsers | undefined
+  /** The size of the largest request body that the inspector keeps for a replay. */
+  readonly inspectorMaxBodyBytes?: number | undefined
   readonly onTcpConnection?: () => void
 }
 
@@ -166,7 +168,9 @@ export class Agent implements Reloadable<AgentConfig> {
     this.tunnelMetrics = new AgentMetrics(this.metrics, () => this.listeners.activeListeners)
     const { enabled, ui, bindAddr } = config.server
     this.history =
-      enabled && ui && isLoopback(bindAddr.host) ? new RequestHistory(workerIndex) : undefined
+      enabled && ui && isLoopback(bindAddr.host)
+        ? new RequestHistory(workerIndex, options.inspectorMaxBodyBytes)
+        : undefined
     this.page = this.history && this.createPage(this.history, workers)
     this.metricsServer = createMetricsServer(this.metrics, () => this.isReady, this.page)
   }

@@ -1,41 +1,61 @@
 import type { RawHeaders } from '#core/http/headers.ts'
-
-/** How much of each body is kept. The bodies of 100 requests and responses take 12.5 MiB. */
-export const BODY_BYTES_MAX = 64 * 1024
+import { BODY_BYTES_MAX, type BodyBudget } from './body-budget.ts'
 
 const EMPTY = Buffer.alloc(0)
 
-/** Keeps the start of a request or response body as it streams through. */
+/** Keeps a request or response body as it streams through, or its start if it is too long. */
 export class BodyCopy {
+  /** Lets the copy grow beyond BODY_BYTES_MAX. */
+  readonly budget: BodyBudget | undefined
   /** One growing buffer, so that memory use does not depend on the number of chunks. */
   private buffer = EMPTY
   /** The size of the body so far, including bytes that were not kept. */
   byteCount = 0
+  /** Whether only the first BODY_BYTES_MAX bytes are kept. */
+  isTruncated = false
   /** Set once the body has ended. */
   trailers: RawHeaders | undefined
+
+  constructor(budget?: BodyBudget) {
+    this.budget = budget
+  }
 
   get bytes(): Buffer {
     return this.buffer.subarray(0, this.byteCount)
   }
 
-  get isOverLimit(): boolean {
-    return this.byteCount > BODY_BYTES_MAX
+  /** The size of the largest body that is kept whole. */
+  get bytesMax(): number {
+    return this.budget?.bodyBytesMax ?? BODY_BYTES_MAX
   }
 
   data(bytes: Uint8Array): void {
     const offset = this.byteCount
     this.byteCount += bytes.length
-    if (offset >= BODY_BYTES_MAX) return
-    const end = Math.min(this.byteCount, BODY_BYTES_MAX)
+    if (this.isTruncated) return
+    const end = Math.min(this.byteCount, this.bytesMax)
     if (end > this.buffer.length) {
-      const buffer = Buffer.alloc(Math.min(Math.max(end, 2 * offset), BODY_BYTES_MAX))
-      buffer.set(this.buffer)
-      this.buffer = buffer
+      const limit = end > BODY_BYTES_MAX ? this.bytesMax : BODY_BYTES_MAX
+      this.resize(Math.min(Math.max(end, 2 * offset), limit))
     }
     this.buffer.set(bytes.subarray(0, end - offset), offset)
+    if (this.byteCount > end) this.truncate()
   }
 
   end(trailers: RawHeaders): void {
     this.trailers = trailers
+  }
+
+  truncate(): void {
+    this.isTruncated = true
+    if (this.buffer.length > BODY_BYTES_MAX) this.resize(BODY_BYTES_MAX)
+  }
+
+  private resize(size: number): void {
+    if (size > BODY_BYTES_MAX) this.budget?.reserve(this, size)
+    else this.budget?.release(this)
+    const buffer = Buffer.alloc(size)
+    this.buffer.copy(buffer)
+    this.buffer = buffer
   }
 }

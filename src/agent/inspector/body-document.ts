@@ -5,7 +5,7 @@ import {
   type RecordedBody,
   toTextOrBase64,
 } from '#io/net/http/body-decoding.ts'
-import { BODY_BYTES_MAX, type BodyCopy } from './body-copy.ts'
+import type { BodyCopy } from './body-copy.ts'
 import { decodeFormFields, type FormField } from './form-fields.ts'
 
 const DECODED_BYTES_MAX = 1024 * 1024
@@ -33,8 +33,8 @@ export async function toBodyDocument(
 ): Promise<BodyDocument | undefined> {
   if (body.byteCount === 0) return undefined
   const gaps: string[] = []
-  if (body.isOverLimit)
-    gaps.push(`Only the first ${BODY_BYTES_MAX} of ${body.byteCount} bytes were recorded.`)
+  if (body.isTruncated)
+    gaps.push(`Only the first ${body.bytes.length} of ${body.byteCount} bytes were recorded.`)
   if (body.trailers === undefined)
     gaps.push(
       isPending
@@ -43,7 +43,7 @@ export async function toBodyDocument(
     )
   const recorded = { bytes: body.bytes, isTruncated: gaps.length > 0, notes: gaps }
   const coding = getContentCoding(headers)
-  const content = coding === '' ? recorded : await decompressWithNote(recorded, coding)
+  const content = shorten(coding === '' ? recorded : await decompressWithNote(recorded, coding))
   const contentType = headerValue(headers, 'content-type') ?? ''
   const fields = decodeFormFields(Buffer.from(content.bytes), contentType)
   return {
@@ -52,6 +52,13 @@ export async function toBodyDocument(
     truncated: content.isTruncated,
     notes: content.notes,
   }
+}
+
+/** Cuts a body that would be too slow to format and display. */
+function shorten(content: Content): Content {
+  if (content.bytes.length <= DECODED_BYTES_MAX) return content
+  const notes = [...content.notes, 'Only the first 1 MiB is shown.']
+  return { bytes: content.bytes.subarray(0, DECODED_BYTES_MAX), isTruncated: true, notes }
 }
 
 async function decompressWithNote(content: Content, coding: string): Promise<Content> {

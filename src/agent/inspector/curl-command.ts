@@ -1,6 +1,7 @@
 import { headerValue } from '#core/http/headers.ts'
 import { hasSecretValue } from '#io/log/header-log-filter.ts'
 import { formatHostPort } from '#std/host-port.ts'
+import { BODY_BYTES_MAX } from './body-budget.ts'
 import { getRecordingGap, toServiceHead } from './replay.ts'
 import type { Destination, RecordedRequest } from './request-history.ts'
 
@@ -18,9 +19,11 @@ const PRINTABLE_ASCII = /^[ -~]*$/
  */
 export function toCurlDocument(request: RecordedRequest): CurlDocument {
   const { method, target, headers } = toServiceHead(request)
-  const body = request.body.bytes.toString('latin1')
   const gap = getRecordingGap(request)
   if (gap !== undefined) return { error: gap }
+  if (request.body.byteCount > BODY_BYTES_MAX)
+    return { error: 'its body is too long for a command line' }
+  const body = request.body.bytes.toString('latin1')
   if ((request.body.trailers ?? []).length > 0) return { error: 'curl cannot send trailers' }
   if (method === 'HEAD' && body !== '') return { error: 'curl cannot send a body with HEAD' }
   const { lines, omittedNames } = selectHeaders(request, headers)

@@ -4,7 +4,8 @@ import { encodeLatin1 } from '#io/net/http/latin1.ts'
 import type { Stream } from '#core/yamux/session.ts'
 import type { ServiceRequest } from '../service/service-request.ts'
 import type { ResponseOutput, ServiceResponse } from '../service/service-response.ts'
-import { BODY_BYTES_MAX, BodyCopy } from './body-copy.ts'
+import { BODY_BYTES_MAX, type BodyBudget } from './body-budget.ts'
+import { BodyCopy } from './body-copy.ts'
 
 /** How long a response may be held back while the request body arrives. */
 const HOLD_MS = 5_000
@@ -16,6 +17,8 @@ type ResponseProgress = Pick<ServiceResponse, 'status' | 'hasSent100Continue'>
 export interface ExchangeCaptureOptions {
   /** Whether the node may have another upstream to try if this agent declines the request. */
   readonly mayFailOver: boolean
+  /** Limits the request body. Without it, BODY_BYTES_MAX applies. */
+  readonly budget?: BodyBudget
   /** Called when a request has been accepted for forwarding. */
   readonly onRequest: (request: ServiceRequest, response: ServiceResponse) => void
 }
@@ -29,7 +32,7 @@ export interface ExchangeCaptureOptions {
  * exceeds what the inspector keeps, or HOLD_MS has passed. The request itself is never delayed.
  */
 export class ExchangeCapture implements ResponseOutput {
-  readonly requestBody = new BodyCopy()
+  readonly requestBody: BodyCopy
   readonly responseBody = new BodyCopy()
   private readonly stream: Stream
   private readonly options: ExchangeCaptureOptions
@@ -47,13 +50,19 @@ export class ExchangeCapture implements ResponseOutput {
   constructor(stream: Stream, options: ExchangeCaptureOptions) {
     this.stream = stream
     this.options = options
+    this.requestBody = new BodyCopy(options.budget)
+  }
+
+  /** Whether the rest of the request body is still wanted, even if the exchange has finished. */
+  get isAwaitingBody(): boolean {
+    return this.response !== undefined
   }
 
   begin(request: ServiceRequest, response: ServiceResponse, options: BodyDecoderOptions): void {
     this.decoder = new BodyDecoder(request.framing, this.requestBody, options)
     this.expectsContinue = headerValue(request.head.headers, 'expect') !== undefined
     this.isChunked = request.framing.kind === 'chunked'
-    if (mayBeKeptWhole(request)) this.response = response
+    if (mayBeKeptWhole(request, this.requestBody.bytesMax)) this.response = response
     this.options.onRequest(request, response)
   }
 
@@ -64,7 +73,7 @@ export class ExchangeCapture implements ResponseOutput {
     if (bytes.length > 0) this.expectsContinue = false
     decoder.push(bytes)
     if (decoder.done || decoder.violation !== undefined) this.decoder = undefined
-    if (this.decoder === undefined || this.requestBody.isOverLimit) this.release()
+    if (this.decoder === undefined || this.requestBody.isTruncated) this.release()
   }
 
   /** Stops waiting for the request body, and sends everything that was held. */
@@ -149,9 +158,9 @@ export class ExchangeCapture implements ResponseOutput {
   }
 }
 
-function mayBeKeptWhole({ framing, upgrade, head }: ServiceRequest): boolean {
+function mayBeKeptWhole({ framing, upgrade, head }: ServiceRequest, bytesMax: number): boolean {
   if (upgrade !== undefined) return false
-  if (framing.kind === 'length') return framing.bytes <= BODY_BYTES_MAX
+  if (framing.kind === 'length') return framing.bytes <= bytesMax
   // A gRPC client may keep its side open until it has seen the end of the response.
   return headerValue(head.headers, 'content-type')?.startsWith('application/grpc') !== true
 }

@@ -11,12 +11,17 @@ import { TlsDialer } from '#io/net/tls/tls-dialer.ts'
 import { formatDuration } from '#std/duration.ts'
 import { describeError } from '#std/errors.ts'
 import { HEAD_BYTES_MAX } from '../service/service-exchange.ts'
-import { BODY_BYTES_MAX, BodyCopy } from './body-copy.ts'
+import { BodyCopy } from './body-copy.ts'
 import { replayOverHttp2, type ReplayResponse } from './http2-replay.ts'
 import type { Destination, RecordedRequest, RequestHistory } from './request-history.ts'
 
 /** Ends a streaming response, since a replay has no client that would close it. */
 const DURATION_MAX_MS = 600_000
+
+const TOO_LONG =
+  'its body was too long to keep; to raise the limit, start piko http with ' +
+  '--inspector-max-body-bytes'
+const DISCARDED = 'its body was discarded to make room for newer ones'
 
 export interface Replay {
   readonly pending: RecordedRequest
@@ -29,7 +34,8 @@ export function getRecordingGap(request: RecordedRequest): string | undefined {
   const { headers } = request.head
   if (getUpgradeProtocols(headers) !== undefined) return 'the client asked for another protocol'
   const length = Number(headerValue(headers, 'content-length'))
-  if (body.isOverLimit || length > BODY_BYTES_MAX) return 'its body was too long to keep'
+  if (body.byteCount > body.bytesMax || length > body.bytesMax) return TOO_LONG
+  if (body.isTruncated) return DISCARDED
   const hasBody = headerValue(headers, 'transfer-encoding') !== undefined || length > 0
   if (!hasBody || body.trailers !== undefined) return undefined
   return isPending
@@ -92,6 +98,10 @@ async function send(
   try {
     const head = toServiceHead(request)
     const socket = (await dial(destination, signal)).unref()
+    if (body.isTruncated) {
+      socket.destroy()
+      return DISCARDED
+    }
     if (destination.isH2c) await replayOverHttp2(socket, { head, body }, response)
     else {
       socket.write(serializeRequest(request, head))

@@ -3,7 +3,7 @@ import { headerValue, type RawHeaders, withoutHeader } from '#core/http/headers.
 import { parseRequestHead } from '#core/http1/head/head-parser.ts'
 import { HttpViolation } from '#core/http1/head/violation.ts'
 import { hasSecretValue } from '#io/log/header-log-filter.ts'
-import { BODY_BYTES_MAX, BodyCopy } from './body-copy.ts'
+import { BodyCopy } from './body-copy.ts'
 import type { RecordedRequest } from './request-history.ts'
 
 const PARTS = ['method', 'target', 'headers', 'body'] as const
@@ -65,10 +65,10 @@ export function applyRequestEdit(
     }
     return { ...request, head, isEdited: true }
   }
-  const body = new BodyCopy()
+  const body = new BodyCopy(request.body.budget)
   body.data(Buffer.from(edit.body))
   body.end([])
-  if (body.isOverLimit) return `the body is longer than ${BODY_BYTES_MAX} bytes`
+  if (body.isTruncated) return `the body is longer than ${body.bytesMax} bytes`
   // The editor shows the decompressed body, without trailers.
   const headers = withoutHeader(withoutHeader(head.headers, 'content-encoding'), 'trailer')
   head.headers = [...headers, 'Content-Length', String(body.byteCount)]

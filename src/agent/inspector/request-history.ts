@@ -4,6 +4,7 @@ import type { HeadRewriter } from '#io/net/http/head-rewrite.ts'
 import type { ClientTls } from '#io/net/tls/client-tls.ts'
 import { BoundedMap } from '#std/bounded-map.ts'
 import type { ServiceAddress } from '../service/service-address.ts'
+import { BodyBudget } from './body-budget.ts'
 import type { BodyCopy } from './body-copy.ts'
 import { isAssetRequest, REQUESTS_MAX, RetainedRequests } from './retained-requests.ts'
 
@@ -59,14 +60,16 @@ export function getProcessIndex(requestId: number): number {
 
 /** The most recent requests of one agent process. */
 export class RequestHistory {
+  readonly budget: BodyBudget
   private readonly finished = new RetainedRequests<RecordedRequest>()
   /** Maps the ID of each listed pending request to a function that returns its current state. */
   private readonly pending = new Map<number, () => Omit<RecordedRequest, 'id'>>()
   private readonly pinned = new BoundedMap<number, RecordedRequest>(PINNED_MAX)
   private lastId: number
 
-  /** `processIndex` is 0 for the primary process. */
-  constructor(processIndex = 0) {
+  /** `processIndex` is 0 for the primary process. `bodyBytesMax` limits each request body. */
+  constructor(processIndex = 0, bodyBytesMax?: number) {
+    this.budget = new BodyBudget(bodyBytesMax)
     this.lastId = processIndex * IDS_PER_PROCESS
   }
 

@@ -25,6 +25,7 @@ export class RequestRecording {
     this.options = options
     this.capture = new ExchangeCapture(stream, {
       mayFailOver: options.mayFailOver,
+      budget: options.history.budget,
       onRequest: ({ head }, response) => {
         this.id = options.history.addPending(() => this.snapshot(head, response))
       },

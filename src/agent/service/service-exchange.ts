@@ -183,7 +183,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   data(bytes: Uint8Array): void {
     this.options.capture?.push(bytes)
     const { state } = this
-    if (state.kind === 'over') return
+    if (state.kind === 'over' && this.options.capture?.isAwaitingBody !== true) return
     this.uncreditedBytes += bytes.length
     if (state.kind === 'reading') this.readHead(state.headReader, bytes)
     else if (state.kind === 'forwarding') this.forward(state, bytes)
@@ -541,7 +541,10 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     const allowedStates: readonly State['kind'][] = TRANSITIONS[this.state.kind]
     assert(allowedStates.includes(next.kind), 'the state transition must be valid')
     this.state = next
-    if (next.kind === 'over') this.options.onClosed(this)
+    if (next.kind !== 'over') return
+    // The rest of a body that exceeds the flow-control window cannot arrive without credit.
+    if (this.options.capture?.isAwaitingBody === true) this.returnCredit()
+    this.options.onClosed(this)
   }
 }
 

@@ -62,6 +62,7 @@ const httpCommand = defineCommand({
       hasInspector: flags.inspector,
       inspectorAddr: flags.inspectorAddr,
       inspectorUsers: flags.inspectorUsers,
+      inspectorMaxBodyBytes: flags.inspectorMaxBodyBytes,
       generatedPassword,
     })
   },

@@ -1,6 +1,7 @@
+import { BODY_BYTES_MAX, BODY_LIMIT_MAX } from '#agent/inspector/body-budget.ts'
 import { agentHttpConfig } from '#agent/settings.ts'
 import { withFileVariant } from '#io/config/schema/file-fields.ts'
-import { flag } from '#io/config/schema/number-fields.ts'
+import { bytes, flag } from '#io/config/schema/number-fields.ts'
 import { section } from '#io/config/schema/section.ts'
 import { address, choice, sharedSecret, text } from '#io/config/schema/text-fields.ts'
 import { LOG_LEVELS } from '#io/log/logger.ts'
@@ -68,5 +69,11 @@ export const httpShareFlags = section({
   }),
   inspectorUsers: choice(['owner', 'all'], {
     help: 'Which local users may open the inspector. Enforced on Linux.',
+  }),
+  inspectorMaxBodyBytes: bytes({
+    default: BODY_BYTES_MAX,
+    min: BODY_BYTES_MAX,
+    max: BODY_LIMIT_MAX,
+    help: 'Largest request body that the inspector keeps for a replay, up to 25MiB.',
   }),
 })

@@ -36,6 +36,7 @@ export interface ShareOptions extends ShareNameOptions {
   readonly hasInspector: boolean
   readonly inspectorAddr?: HostPort | undefined
   readonly inspectorUsers?: InspectorUsers
+  readonly inspectorMaxBodyBytes?: number
   readonly generatedPassword?: string | undefined
 }
 
@@ -101,6 +102,7 @@ export class Share {
       token: login?.token,
       isSoleUpstream: true,
       inspectorUsers: options.inspectorUsers,
+      inspectorMaxBodyBytes: options.inspectorMaxBodyBytes,
       getClaimedAtMs: () => this.claimedAtMs,
       checkDial: async (listenerId) => this.replacementGuard?.checkDial(listenerId),
       onRequest: (request) => this.showAfterHeader(() => this.screen.showRequest(request)),

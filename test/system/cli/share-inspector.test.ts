@@ -174,10 +174,31 @@ test.for([
 )
 
 test.each([
-  ['0.0.0.0:4040', 'only on loopback'],
-  ['localhost:3000', 'other than the shared one'],
-])('--inspector-addr %s is refused', async (address, message) => {
-  expect((await runPiko(['http', '3000', '--inspector-addr', address])).stderr).toContain(message)
+  ['--inspector-addr=0.0.0.0:4040', 'only on loopback'],
+  ['--inspector-addr=localhost:3000', 'other than the shared one'],
+  ['--inspector-max-body-bytes=26MiB', '25MiB'],
+  ['--inspector-max-body-bytes=0', '64KiB'],
+])('%s is refused', async (flag, message) => {
+  expect((await runPiko(['http', '3000', flag])).stderr).toContain(message)
+})
+
+test('--inspector-max-body-bytes raises the replay limit, and the error names it', async () => {
+  const flags = ['--inspector-addr=127.0.0.1:0', '--inspector-max-body-bytes=2MiB']
+  const share = await startShare({ flags })
+  const post = async (size) => {
+    const body = Buffer.alloc(size, 'abcdefg')
+    const request = share.open('POST', '/', { 'x-signature': sign(body) })
+    await bodyOf(await responseTo(request.end(body)))
+  }
+  await post(2 ** 21)
+  await share.serve(verify)
+  await post(2 ** 21 + 1)
+  expect(await share.replay({ id: 1 })).toMatchObject({ status: 200 })
+  expect((await share.replay({ id: 2 })).error).toContain('--inspector-max-body-bytes')
+  expect(await (await fetch(`${share.inspector}/ui/requests/1`)).json()).toMatchObject({
+    request_body: { truncated: true, notes: ['Only the first 1 MiB is shown.'] },
+    curl: { error: 'its body is too long for a command line' },
+  })
 })
 
 test("a replay is listed while it runs, and the listener's timeout spares a stream", async () => {
