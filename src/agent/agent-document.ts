@@ -27,11 +27,14 @@ export interface PastRequestDocument {
   /** 0 while a pending request has no response. */
   readonly status: number
   readonly pending?: boolean
-  /** Whether the request loaded part of a web page. Such requests are evicted first. */
+  /** Whether the request loaded part of a web page. Such requests are evicted early. */
   readonly asset?: boolean
+  /** Whether a browser sent the request. */
+  readonly browser?: boolean
   /** Whether the agent refused the request, for example for a missing password. */
   readonly rejected?: boolean
   readonly duration_ms: number
+  readonly request_bytes: number
   readonly response_bytes: number
   readonly reason?: string
   /** If this request is a replay, the ID of the original request. */
@@ -100,7 +103,9 @@ function mergeRequests(requests: readonly PastRequestDocument[]): PastRequestDoc
   const pending: PastRequestDocument[] = []
   const finished = new RetainedRequests<PastRequestDocument>()
   for (const request of newestFirst.toReversed()) {
-    if (request.pending !== true) finished.add(request)
+    const isReplayable = request.obstacle === undefined
+    const isFromBrowser = request.browser === true
+    if (request.pending !== true) finished.add(request, { ...request, isReplayable, isFromBrowser })
     else if (pending.length < REQUESTS_MAX) pending.push(request)
   }
   const kept = new Set([...pending, ...finished.toArray()])

@@ -1,4 +1,4 @@
-import type { RawHeaders } from '#core/http/headers.ts'
+import { headerValue, type RawHeaders } from '#core/http/headers.ts'
 import { HeaderLogFilter } from '#io/log/header-log-filter.ts'
 import type { LocalRequest, Reply } from '#io/net/edge/local-request.ts'
 import { jsonReply, localReply, requestError } from '#io/net/http/local-reply.ts'
@@ -25,7 +25,8 @@ import { formatAccessHint, formatServiceAddress } from './screen/access-hint.ts'
 import { toBodyDocument } from './inspector/body-document.ts'
 import { toCurlDocument } from './inspector/curl-command.ts'
 import { OwnerCheck } from './inspector/owner-check.ts'
-import { getRecordingGap, startReplay } from './inspector/replay.ts'
+import { getRecordingGap } from './inspector/recording-gap.ts'
+import { startReplay } from './inspector/replay.ts'
 import {
   applyRequestEdit,
   decodeHeaderValue,
@@ -37,6 +38,7 @@ import {
   type RecordedRequest,
   type RequestHistory,
 } from './inspector/request-history.ts'
+import { isBrowserRequest } from './inspector/retained-requests.ts'
 import type { ActiveListener } from './listener-set.ts'
 import { NetworkListener } from './network/network-listener.ts'
 import { parseServiceAddress } from './service/service-address.ts'
@@ -230,9 +232,11 @@ export class AgentPage {
       status: request.status,
       ...(request.isPending && { pending: true }),
       ...(request.asset === true && { asset: true }),
+      ...(isBrowserRequest(request.head.headers) && { browser: true }),
       ...(request.rejected === true && { rejected: true }),
       ...(request.isEdited === true && { edited: true }),
       duration_ms: Math.round(request.durationMs * 10) / 10,
+      request_bytes: getRequestBytes(request),
       response_bytes: request.responseBody.byteCount,
       ...(reason !== undefined && { reason }),
       ...(repeats !== undefined && { repeats }),
@@ -245,6 +249,11 @@ export class AgentPage {
   private showHeaders(headers: Readonly<RawHeaders>): PastRequestDocument['request_headers'] {
     return this.headerSelection.read(headers.map((text) => decodeHeaderValue(text)))
   }
+}
+
+/** Prefers the announced size, since the agent may not have read the whole body. */
+function getRequestBytes({ head, body }: RecordedRequest): number {
+  return Number(headerValue(head.headers, 'content-length')) || body.byteCount
 }
 
 function toListenerDocument(

@@ -2,7 +2,8 @@ import { headerValue } from '#core/http/headers.ts'
 import { hasSecretValue } from '#io/log/header-log-filter.ts'
 import { formatHostPort } from '#std/host-port.ts'
 import { BODY_BYTES_MAX } from './body-budget.ts'
-import { getRecordingGap, toServiceHead } from './replay.ts'
+import { getRecordingGap } from './recording-gap.ts'
+import { toServiceHead } from './replay.ts'
 import type { Destination, RecordedRequest } from './request-history.ts'
 
 /** A curl command and the names of the headers that it leaves out, or why there is no command. */

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import { addAbortSignal } from 'node:stream'
 import { headerValue, withoutHeader } from '#core/http/headers.ts'
-import { getUpgradeProtocols, withoutHopByHop } from '#core/http/hop-by-hop.ts'
+import { withoutHopByHop } from '#core/http/hop-by-hop.ts'
 import { formatRequestHead } from '#core/http1/head/head-writer.ts'
 import { type ResponseHandler, ResponseReader } from '#core/http1/response-reader.ts'
 import { encodeChunk, encodeLastChunk } from '#io/net/http/chunked-body.ts'
@@ -13,34 +13,15 @@ import { describeError } from '#std/errors.ts'
 import { HEAD_BYTES_MAX } from '../service/service-exchange.ts'
 import { BodyCopy } from './body-copy.ts'
 import { replayOverHttp2, type ReplayResponse } from './http2-replay.ts'
+import { BODY_DISCARDED } from './recording-gap.ts'
 import type { Destination, RecordedRequest, RequestHistory } from './request-history.ts'
 
 /** Ends a streaming response, since a replay has no client that would close it. */
 const DURATION_MAX_MS = 600_000
 
-const TOO_LONG =
-  'its body was too long to keep; to raise the limit, start piko http with ' +
-  '--inspector-max-body-bytes'
-const DISCARDED = 'its body was discarded to make room for newer ones'
-
 export interface Replay {
   readonly pending: RecordedRequest
   readonly finished: Promise<RecordedRequest>
-}
-
-/** Returns why the recording does not hold the whole request, or undefined if it does. */
-export function getRecordingGap(request: RecordedRequest): string | undefined {
-  const { body, isPending } = request
-  const { headers } = request.head
-  if (getUpgradeProtocols(headers) !== undefined) return 'the client asked for another protocol'
-  const length = Number(headerValue(headers, 'content-length'))
-  if (body.byteCount > body.bytesMax || length > body.bytesMax) return TOO_LONG
-  if (body.isTruncated) return DISCARDED
-  const hasBody = headerValue(headers, 'transfer-encoding') !== undefined || length > 0
-  if (!hasBody || body.trailers !== undefined) return undefined
-  return isPending
-    ? 'its body is still arriving'
-    : 'it ended before the agent had read its whole body'
 }
 
 /** Applies the listener's base path and header rules. The result may contain their secrets. */
@@ -100,7 +81,7 @@ async function send(
     const socket = (await dial(destination, signal)).unref()
     if (body.isTruncated) {
       socket.destroy()
-      return DISCARDED
+      return BODY_DISCARDED
     }
     if (destination.isH2c) await replayOverHttp2(socket, { head, body }, response)
     else {

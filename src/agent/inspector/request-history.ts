@@ -6,7 +6,13 @@ import { BoundedMap } from '#std/bounded-map.ts'
 import type { ServiceAddress } from '../service/service-address.ts'
 import { BodyBudget } from './body-budget.ts'
 import type { BodyCopy } from './body-copy.ts'
-import { isAssetRequest, REQUESTS_MAX, RetainedRequests } from './retained-requests.ts'
+import { getRecordingGap } from './recording-gap.ts'
+import {
+  isAssetRequest,
+  isBrowserRequest,
+  REQUESTS_MAX,
+  RetainedRequests,
+} from './retained-requests.ts'
 
 /** The service that a request was sent to. */
 export interface Destination {
@@ -91,7 +97,16 @@ export class RequestHistory {
     const asset = isAssetRequest(request.head, request.responseHeaders)
     const recordedRequest = { ...request, id, asset }
     this.pending.delete(id)
-    this.finished.add(recordedRequest)
+    this.finished.add(recordedRequest, {
+      method: request.head.method,
+      target: request.head.target,
+      status: request.status,
+      isReplayable: getRecordingGap(request) === undefined,
+      isFromBrowser: isBrowserRequest(request.head.headers),
+      asset,
+      rejected: request.rejected,
+      repeats: request.repeats,
+    })
     if (this.pinned.has(id)) this.pin(recordedRequest)
     return recordedRequest
   }

@@ -12,11 +12,22 @@ const ASSET_DESTINATION = /^(?:script|style|image|font|audio|video|manifest|\w*w
 const ASSET_TYPE = /^(?:image\/|font\/|audio\/|video\/|text\/css|\w+\/(?:javascript|wasm))/i
 const ASSET_PATH =
   /^[^?]*\.(?:[cm]?[jt]sx?|vue|svelte|s?css|map|png|jpe?g|gif|svg|ico|webp|woff2?|ttf)(?:\?|$)/i
+const BROWSER_HEADERS = ['sec-fetch-site', 'origin', 'referer']
 
-interface Retainable {
+interface Entry<Request> {
+  readonly request: Request
+  readonly pollKey: string | undefined
+}
+
+/** What decides how long a request is kept. */
+interface RequestTraits {
+  readonly method: string
+  readonly target: string
   readonly status: number
-  readonly asset?: boolean
-  readonly rejected?: boolean
+  readonly isReplayable: boolean
+  readonly isFromBrowser: boolean
+  readonly asset?: boolean | undefined
+  readonly rejected?: boolean | undefined
   readonly repeats?: number | undefined
 }
 
@@ -33,33 +44,66 @@ export function isAssetRequest(
   )
 }
 
-/**
- * Finished requests within the limits. Evicts rejected requests, successful assets, failed assets,
- * then the rest.
- */
-export class RetainedRequests<Request extends Retainable> {
-  /** In eviction order. Each queue has its oldest request first. */
-  private readonly queues: readonly [Request[], Request[], Request[], Request[]] = [[], [], [], []]
+/** Whether a browser sent the request. Webhook senders set none of these headers. */
+export function isBrowserRequest(headers: Readonly<RawHeaders>): boolean {
+  return BROWSER_HEADERS.some((name) => headerValue(headers, name) !== undefined)
+}
+
+/** Finished requests within the limits. Evicts them by kind, and the oldest of a kind first. */
+export class RetainedRequests<Request> {
+  /** The kinds in eviction order. Each queue has its oldest request first. */
+  private readonly queues = {
+    rejected: [] as Entry<Request>[],
+    /** Polls that cannot be replayed, such as the reconnects of a WebSocket. */
+    reconnects: [] as Entry<Request>[],
+    unreplayable: [] as Entry<Request>[],
+    /** Polls that have been sent again since, with the same result. */
+    superseded: [] as Entry<Request>[],
+    successfulAssets: [] as Entry<Request>[],
+    failedAssets: [] as Entry<Request>[],
+    others: [] as Entry<Request>[],
+  }
+  private readonly evictionOrder = Object.values(this.queues)
   private readonly replays: Request[] = []
   private count = 0
 
-  add(request: Request): void {
-    const { queues, replays } = this
-    if (request.repeats !== undefined) {
-      if (replays.push(request) > REPLAYS_MAX) replays.shift()
+  add(request: Request, traits: RequestTraits): void {
+    if (traits.repeats !== undefined) {
+      if (this.replays.push(request) > REPLAYS_MAX) this.replays.shift()
       return
     }
-    const [rejected, successfulAssets, failedAssets, others] = queues
-    if (request.rejected === true) rejected.push(request)
-    else if (request.asset !== true) others.push(request)
-    else if (request.status < 400) successfulAssets.push(request)
-    else failedAssets.push(request)
+    const { others, superseded } = this.queues
+    const pollKey = getPollKey(traits)
+    const queue = this.selectQueue(traits, pollKey !== undefined)
+    if (queue === others && pollKey !== undefined) {
+      const index = others.findIndex((entry) => entry.pollKey === pollKey)
+      if (index !== -1) superseded.push(...others.splice(index, 1))
+    }
+    queue.push({ request, pollKey })
     if (this.count < REQUESTS_MAX) this.count += 1
-    else queues.find(({ length }) => length > KEPT_PER_KIND)?.shift()
+    else this.evictionOrder.find(({ length }) => length > KEPT_PER_KIND)?.shift()
   }
 
   /** Returns the requests in no particular order. */
   toArray(): Request[] {
-    return this.replays.concat(...this.queues)
+    return [...this.replays, ...this.evictionOrder.flat().map(({ request }) => request)]
   }
+
+  private selectQueue(traits: RequestTraits, mayBePoll: boolean): Entry<Request>[] {
+    const { queues } = this
+    if (traits.rejected === true) return queues.rejected
+    if (!traits.isReplayable) return mayBePoll ? queues.reconnects : queues.unreplayable
+    if (traits.asset !== true) return queues.others
+    return traits.status < 400 ? queues.successfulAssets : queues.failedAssets
+  }
+}
+
+/**
+ * Returns what the repetitions of a poll have in common, or undefined if the request is no poll.
+ * Pages poll with any method, and often with a timestamp in the query. Other clients poll with GET
+ * or HEAD, and their query counts, since it may be the payload of a webhook.
+ */
+function getPollKey({ method, target, status, isFromBrowser }: RequestTraits): string | undefined {
+  if (isFromBrowser) return `${status} ${method} ${target.split('?', 1)[0]}`
+  return method === 'GET' || method === 'HEAD' ? `${status} ${method} ${target}` : undefined
 }

@@ -122,9 +122,15 @@ test.each(['http', 'h2c'])(
   },
 )
 
-test('a failed webhook is still there after a page load with 300 modules', async () => {
+test('a failed webhook is still there after an open tab and a page load with 300 modules', async () => {
   const share = await startShare()
   await sendSlowWebhooks(share, 1)
+  const tab = [{ connection: 'upgrade', upgrade: 'websocket' }, { 'sec-fetch-site': 'same-origin' }]
+  await Promise.all(
+    Array.from({ length: 200 }, async (_, i) =>
+      bodyOf(await responseTo(share.open('GET', `/?t=${i}`, tab[i % 2]).end())),
+    ),
+  )
   await share.serve((_request, response) =>
     response.setHeader('content-type', 'text/javascript').end(),
   )
@@ -135,7 +141,7 @@ test('a failed webhook is still there after a page load with 300 modules', async
   )
   const requests = await share.list()
   expect(requests).toHaveLength(100)
-  expect(requests.at(-1)).toMatchObject({ target: '/hook', status: 502 })
+  expect(requests.at(-1)).toMatchObject({ target: '/hook', status: 502, request_bytes: 65_536 })
 })
 
 test.for([
