@@ -1,6 +1,6 @@
 import { useSignal } from '@preact/signals'
 import type { JSX } from 'preact'
-import { useRef } from 'preact/hooks'
+import { useEffect, useRef } from 'preact/hooks'
 import type { AgentDocument, ListenerDocument, PastRequestDocument } from '#agent/agent-document.ts'
 import { useDocument } from '../app.ts'
 import { DataTable, type Column } from '../parts/data-table.tsx'
@@ -42,7 +42,11 @@ export function AgentPage(): JSX.Element {
             />
             <section>
               <h2>Recent requests</h2>
-              <Requests requests={value.requests} onChange={refresh} />
+              <Requests
+                requests={value.requests}
+                hidesEndpoint={value.listeners.length === 1}
+                onChange={refresh}
+              />
             </section>
           </>
         )}
@@ -87,6 +91,7 @@ const COLUMNS: readonly Column<ListenerDocument>[] = [
 
 interface RequestsProps {
   readonly requests: AgentDocument['requests']
+  readonly hidesEndpoint: boolean
   readonly onChange: () => void
 }
 
@@ -102,10 +107,17 @@ function useWithOpenRequest(
     : [...requests, open.current]
 }
 
-function Requests({ requests: listed, onChange }: RequestsProps): JSX.Element {
+function Requests({ requests: listed, hidesEndpoint, onChange }: RequestsProps): JSX.Element {
   const expandedId = useSignal<number | undefined>(undefined)
   const requests = useWithOpenRequest(listed, expandedId.value)
   const filter = useSignal('')
+  const list = useRef<HTMLDivElement>(null)
+  const openId = requests.find(({ id }) => id === expandedId.value)?.id
+  // A replay opens a new row and removes the button that had the focus.
+  useEffect(() => {
+    if (document.activeElement !== document.body) return
+    list.current?.querySelector<HTMLElement>('[aria-expanded=true]')?.focus()
+  }, [openId])
   if (requests.length === 0) {
     return (
       <EmptyState title="No requests yet.">
@@ -131,22 +143,28 @@ function Requests({ requests: listed, onChange }: RequestsProps): JSX.Element {
             : `${shown.length} of ${requests.length} requests`}
         </span>
       </div>
-      <RequestTable>
-        {shown.map((request) => (
-          <PastRequestRow
-            key={request.id}
-            request={request}
-            isExpanded={expandedId.value === request.id}
-            onToggle={() =>
-              (expandedId.value = expandedId.value === request.id ? undefined : request.id)
-            }
-            onReplay={(id) => {
-              expandedId.value = id
-              onChange()
-            }}
-          />
-        ))}
-      </RequestTable>
+      <div class="inspector">
+        <div class="list" ref={list}>
+          <RequestTable hidesEndpoint={hidesEndpoint}>
+            {shown.map((request) => (
+              <PastRequestRow
+                key={request.id}
+                request={request}
+                hidesEndpoint={hidesEndpoint}
+                isExpanded={expandedId.value === request.id}
+                onToggle={() =>
+                  (expandedId.value = expandedId.value === request.id ? undefined : request.id)
+                }
+                onReplay={(id) => {
+                  expandedId.value = id
+                  onChange()
+                }}
+              />
+            ))}
+          </RequestTable>
+        </div>
+        {openId === undefined && <p class="empty">Select a request to see its details.</p>}
+      </div>
     </>
   )
 }

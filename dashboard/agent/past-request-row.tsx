@@ -9,6 +9,7 @@ import { RequestContent } from './request-content.tsx'
 
 interface RowProps {
   readonly request: PastRequestDocument
+  readonly hidesEndpoint: boolean
   readonly isExpanded: boolean
   readonly onToggle: () => void
   /** Called after a replay, with the id of the new request. */
@@ -16,7 +17,7 @@ interface RowProps {
 }
 
 /** A table row for one request. When expanded, it shows actions, bodies and headers. */
-export function PastRequestRow({ request, isExpanded, onToggle, onReplay }: RowProps): JSX.Element {
+export function PastRequestRow({ request, onReplay, ...lineProps }: RowProps): JSX.Element {
   const { id, target, reason, repeats, obstacle: replayError } = request
   const { api } = useApp()
   const replay = async (edit: RequestEdit = {}): Promise<string> => {
@@ -46,9 +47,11 @@ export function PastRequestRow({ request, isExpanded, onToggle, onReplay }: RowP
       {...(request.pending === true && {
         statusText: request.status === 0 ? 'Pending' : `${request.status}, open`,
       })}
-      isExpanded={isExpanded}
-      onToggle={onToggle}
+      {...lineProps}
     >
+      <h2>
+        {request.method} {target}
+      </h2>
       <RequestContent key={request.time} request={request} onSend={replay}>
         {replayError === undefined ? (
           <Action label="Send again" run={replay} />

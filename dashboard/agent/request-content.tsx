@@ -41,7 +41,7 @@ export function RequestContent({ request, onSend, children }: RequestContentProp
             Edit and replay
           </button>
         )}
-        {curl !== undefined && <CopyAsCurl curl={curl} />}
+        {curl !== undefined && request.obstacle === undefined && <CopyAsCurl curl={curl} />}
       </div>
       {failure.value !== '' && <p class="notice">{failure.value}</p>}
       {isEditing.value && content.value !== undefined && (

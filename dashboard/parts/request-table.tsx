@@ -48,6 +48,7 @@ interface RequestSummary {
   readonly method: string
   readonly status: number
   readonly duration_ms: number
+  readonly request_bytes: number
   readonly response_bytes: number
 }
 
@@ -69,6 +70,11 @@ interface RequestLineProps {
   readonly children: ComponentChildren
 }
 
+function getStatusClass(status: number): string | undefined {
+  if (status >= 500) return 'tag server-error'
+  return status >= 400 ? 'tag client-error' : undefined
+}
+
 export function RequestLine(props: RequestLineProps): JSX.Element {
   const { request, target, notes, extraCells = [], isExpanded, onToggle, children } = props
   const { hidesEndpoint = false } = props
@@ -84,14 +90,15 @@ export function RequestLine(props: RequestLineProps): JSX.Element {
           </button>
           {notes}
         </td>
-        <td data-title="Status" class={status >= 500 ? 'status error' : 'status'}>
-          {props.statusText ?? status}
+        <td data-title="Status" class="status">
+          <span class={getStatusClass(status)}>{props.statusText ?? status}</span>
         </td>
         <td data-title="Duration" class="number">
           {formatLatency(request.duration_ms)}
         </td>
         <td data-title="Size" class="number">
-          {formatBytes(request.response_bytes)}
+          {request.request_bytes > 0 && `${formatBytes(request.request_bytes)} in, `}
+          {formatBytes(request.response_bytes)} out
         </td>
         {extraCells}
       </tr>

@@ -59,10 +59,10 @@ async function main(): Promise<void> {
 
 async function captureInspector(browser: Browser): Promise<void> {
   const url = await startSampleWebhooks()
-  // Only the opened request, so that the picture fits on the README's first screen.
-  const clip = { x: 0, y: 232, width: 1_100, height: 524 }
+  // Only the requests, without the endpoints above them.
+  const clip = { x: 0, y: 232, width: 1_200, height: 564 }
   for (const colorScheme of COLOR_SCHEMES) {
-    const page = await browser.newPage({ viewport: { width: 1_100, height: 800 }, colorScheme })
+    const page = await browser.newPage({ viewport: { width: 1_200, height: 800 }, colorScheme })
     await page.goto(url)
     await page.getByRole('button', { name: 'POST /hooks/stripe' }).click()
     await page.getByText('invoice.paid').waitFor()

@@ -8,6 +8,8 @@ import { PikoProcess } from '#cli/test-cluster/piko-process.ts'
 
 const SERVICE_PORT = 3_000
 const WEBHOOKS = {
+  '/hooks/shopify': { id: 820_982_911, total_price: '199.00' },
+  '/hooks/slack': { type: 'event_callback' },
   '/hooks/github': { action: 'opened', number: 42 },
   '/hooks/stripe': {
     id: 'evt_1Q8xK2',
@@ -15,10 +17,12 @@ const WEBHOOKS = {
     data: { amount_paid: 4_900, currency: 'eur' },
   },
 }
+const FAILURES: Readonly<Record<string, number>> = { '/hooks/shopify': 500, '/hooks/slack': 401 }
 
 /** Runs `piko http` until this process exits and sends it webhooks. Returns the inspector URL. */
 export async function startSampleWebhooks(): Promise<string> {
   const service = createServer((incoming, response) => {
+    response.statusCode = FAILURES[incoming.url ?? ''] ?? 200
     response.setHeader('content-type', 'application/json')
     incoming.resume().on('end', () => response.end('{"received":true}'))
   })

@@ -26,8 +26,8 @@ test("the agent's web page shows bodies as text, copies a request and replays it
   await page.getByText('Sent again from this page').waitFor()
   await expect.poll(() => agent.bodies).toEqual([body, body])
   await post(agent, 'x'.repeat(70_000))
-  await expect.poll(async () => page.getByText('POST /orders').count()).toBe(3)
-  await page.getByText('POST /orders').first().click()
+  await expect.poll(async () => page.getByRole('button', { name: 'POST /orders' }).count()).toBe(3)
+  await page.getByRole('button', { name: 'POST /orders' }).first().click()
   await page.getByText('Request body – truncated').waitFor()
   await page.getByText('cannot be sent again: its body was too long').waitFor()
   expect(await dashboard.findAccessibilityFaults()).toEqual([])
@@ -77,4 +77,30 @@ test('an edit outlives the eviction of its request, and keeps mixed line breaks'
   expect(await page.locator('dialog:modal').count()).toBe(1)
   await page.getByRole('button', { name: 'Send', exact: true }).click()
   await expect.poll(() => agent.bodies.at(-1)).toBe(body.replace('OLD', 'NEW'))
+})
+
+test('details are beside the list or below their row, and the keyboard reaches them', async () => {
+  const agent = await startInspected()
+  await post(agent, 'x'.repeat(300))
+  const { page } = await openDashboard(agent.url)
+  await page.getByText('300 B in, 4 B out').waitFor()
+  await page.getByRole('button', { name: 'POST /orders' }).press('Enter')
+  const measure = async (width) => {
+    await page.setViewportSize({ width, height: 800 })
+    return Promise.all(
+      ['.requests tbody tr', '.opened td'].map(async (css) =>
+        page.locator(css).first().boundingBox(),
+      ),
+    )
+  }
+  const [phoneRow, phoneDetails] = await measure(375)
+  expect(phoneDetails.y).toBeGreaterThan(phoneRow.y)
+  expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(375)
+  const [row, details] = await measure(1_280)
+  expect(details.x).toBeGreaterThan(row.x + row.width)
+  const replay = page.getByRole('button', { name: 'Send again' })
+  await replay.press('Enter')
+  await page.locator('tr', { hasText: 'Sent again' }).locator(':focus').waitFor()
+  await page.keyboard.press('Tab')
+  expect(await replay.and(page.locator(':focus')).count()).toBe(1)
 })

@@ -122,7 +122,7 @@ test.each(['http', 'h2c'])(
   },
 )
 
-test('a failed webhook is still there after an open tab and a page load with 300 modules', async () => {
+test('a failed webhook outlasts an open tab and a page load with 300 modules', async () => {
   const share = await startShare()
   await sendSlowWebhooks(share, 1)
   const tab = [{ connection: 'upgrade', upgrade: 'websocket' }, { 'sec-fetch-site': 'same-origin' }]
