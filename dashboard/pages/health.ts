@@ -61,7 +61,7 @@ function findEndpointProblems(
   return endpoints.flatMap((health) => {
     const { endpoint_id: id, tenant_id: tenant } = health
     const { tone, text, cause } = assessEndpoint(health, nowMs)
-    if (cause === undefined) return []
+    if (cause === undefined || health.share_error) return []
     const name = formatEndpoint(id, tenant)
     const href = buildHref(['endpoints', id], { tenant })
     return [{ tone, text: `${name}: ${text}.`, detail: cause, href }]

@@ -24,7 +24,7 @@ import { startPostgres, whyNoPostgres } from '../support/servers/database-server
 skipTestsIf(whyNoPrometheus() ?? whyNoPostgres())
 
 const TENANT = 'acme'
-const SHARE = 'public-ann--web'
+const SHARE = 'local--web'
 const key = makeSigningKey('HS256')
 
 /** The queries of the three dashboards that the Go Piko has: operators may keep them. */

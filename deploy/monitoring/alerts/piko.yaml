@@ -1,12 +1,22 @@
 # Prometheus alert rules for Piko nodes. `critical` means that clients are affected or soon will be.
 # Each runbook_url points to a page in docs/manage/runbooks on how to diagnose and fix the alert.
+#
+# The failures of a share (`piko http`, `piko tcp`) concern only its owner, so rules subtract them.
+# `all - shares or all` keeps the nodes that have no series for shares. Subtracting before `rate`
+# is exact, whereas two rates are extrapolated differently and leave a remainder.
 groups:
   - name: piko-requests
     rules:
       - alert: PikoRequestsFailing
         expr: |
-          sum by (job) (rate(piko_proxy_errors_total{reason!~"client_.*|refused|no_upstreams"}[5m]))
-            / sum by (job) (rate(piko_proxy_requests_total[5m])) > 0.05
+          sum by (job) (rate((
+            piko_proxy_errors_total{reason!~"client_.*|refused|no_upstreams"} - piko_proxy_share_errors_total
+              or piko_proxy_errors_total{reason!~"client_.*|refused|no_upstreams"}
+          )[5m:15s]))
+            / sum by (job) (rate((
+              sum without (method, status) (piko_proxy_requests_total) - piko_proxy_share_requests_total
+                or sum without (method, status) (piko_proxy_requests_total)
+            )[5m:15s])) > 0.05
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -17,12 +27,11 @@ groups:
       # The endpoint label `other` collects requests for endpoints that were never registered.
       - alert: PikoEndpointFailing
         expr: |
-          sum by (job, endpoint) (rate(piko_endpoint_errors_total{
-            endpoint!="other", reason!~"client_.*|refused"
-          }[5m]) unless rate(piko_endpoint_errors_total{
-            endpoint=~"(local|(public|private)-.+)--.+", reason="no_upstreams"
-          }[5m]))
-            / sum by (job, endpoint) (rate(piko_endpoint_requests_total[5m])) > 0.5
+          sum by (job, endpoint) (rate((
+            piko_endpoint_errors_total{endpoint!="other", reason!~"client_.*|refused"} - piko_endpoint_share_errors_total
+              or piko_endpoint_errors_total{endpoint!="other", reason!~"client_.*|refused"}
+          )[5m:15s]))
+            / sum by (job, endpoint) (rate(piko_endpoint_requests_total[5m:15s])) > 0.5
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -31,7 +40,11 @@ groups:
           runbook_url: docs/manage/runbooks/endpoint-failing.md
 
       - alert: PikoRetriesDenied
-        expr: sum by (job) (rate(piko_proxy_retries_total{result="denied"}[5m])) > 0
+        expr: |
+          sum by (job) (rate((
+            piko_proxy_retries_total{result="denied"} - ignoring (result) piko_proxy_share_retries_denied_total
+              or ignoring (result) piko_proxy_retries_total{result="denied"}
+          )[5m:15s])) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -112,8 +125,11 @@ groups:
 
       - alert: PikoTunnelsLost
         expr: |
-          sum by (job) (piko_upstreams_connected_upstreams)
-            < 0.5 * max_over_time(sum by (job) (piko_upstreams_connected_upstreams)[15m:15s])
+          sum by (job) (
+            piko_upstreams_connected_upstreams - piko_upstreams_share_upstreams or piko_upstreams_connected_upstreams
+          ) < 0.5 * max_over_time(sum by (job) (
+            piko_upstreams_connected_upstreams - piko_upstreams_share_upstreams or piko_upstreams_connected_upstreams
+          )[15m:15s])
         for: 3m
         labels: { severity: critical }
         annotations:

@@ -51,7 +51,7 @@ async function showStatus({ api, config, output }: ApiInvocation): Promise<void>
     fetchCertificates(api),
     fetchTokens(api, config.token.reveal()),
   ])
-  const failing = health?.filter((endpoint) => endpoint.failing)
+  const failing = health?.filter((endpoint) => endpoint.failing && endpoint.share_error !== true)
   const expiring = selectExpiring([...certificates, ...tokens])
   const url = maskUrl(config.server.url)
   if (!output.isTable)

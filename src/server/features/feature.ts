@@ -48,6 +48,7 @@ import type {
 } from '../tunnels/upstream-port.ts'
 import type { EndpointRegistry } from '../base/upstreams/registry.ts'
 import type { Database } from '../state/database/database.ts'
+import type { ShareEndpoints } from '../ingress/access/share-endpoints.ts'
 import type { ShareDomain } from '../ingress/hosts/share-domain.ts'
 import type { UpdateReports } from './update-reports.ts'
 
@@ -75,6 +76,7 @@ export interface NodeServices {
   readonly accessRules: AccessRules
   readonly publicOrigins: PublicOrigins
   readonly shareDomain: ShareDomain
+  readonly shares: ShareEndpoints
   readonly internalHosts: InternalHostHandler[]
   readonly registry: EndpointRegistry
   readonly router: Router

@@ -21,6 +21,7 @@ import { RequestTelemetry } from '../proxy/request-telemetry.ts'
 import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
 import { RecordStore } from '../state/records/record-store.ts'
 import { RecordFiles } from '../state/records/disk/record-files.ts'
+import { ShareEndpoints } from '../ingress/access/share-endpoints.ts'
 import { RetryBudget } from '../proxy/routing/retry-budget.ts'
 import type { ServerConfig } from '../settings.ts'
 import { ClaimedHosts } from '../tunnels/advertising/claimed-hosts.ts'
@@ -89,12 +90,14 @@ export abstract class ProcessComponents extends RoutingServices implements NodeS
   readonly upstream = this.buildUpstreamPort()
   readonly database = this.buildDatabase()
   readonly records = this.buildRecords()
-  readonly retryBudget = new RetryBudget(this.metrics)
+  readonly shares = new ShareEndpoints(this.accessRules, this.authentication.upstreamGate)
+  readonly retryBudget = new RetryBudget(this.metrics, this.shares)
   readonly telemetry = new RequestTelemetry({
     metrics: this.metrics,
     accessLog: new AccessLog(this.logger.child('proxy.access'), this.config.proxy.accessLog),
     endpointMetricsMax: this.config.proxy.endpointMetrics,
     isServed: (routeKey) => this.table.getServingNodes(routeKey).length > 0,
+    shares: this.shares,
   })
   private readonly accessControl = this.buildAccessControl()
   private readonly openPaths = new OpenPaths()

@@ -8,7 +8,9 @@ const MINUTE_MS = 60_000
 /** Metrics with the given number of slots. `ask` records requests to an endpoint. */
 function measured(placesMax: number) {
   const metrics = new Metrics()
-  const endpoints = new EndpointMetrics(metrics, placesMax)
+  const endpoints = new EndpointMetrics(metrics, placesMax, () => true, {
+    has: (key) => key === 'share',
+  })
   return {
     ask: (endpoint: string, count = 1, { nowMs = 1, hadUpstream = true, status = 200 } = {}) => {
       const routeKey = asRouteKey(endpoint)
@@ -92,4 +94,14 @@ test('EndpointMetrics: an endpoint limit of 0 disables per-endpoint metrics', as
   const { ask, requests } = measured(0)
   ask('a')
   expect(await requests()).toEqual({})
+})
+
+test('EndpointMetrics: a share yields its slot to any other endpoint, however busy', async () => {
+  const { ask, requests } = measured(1)
+  ask('share', 100)
+  ask('shop')
+  ask('shop', 1, { nowMs: MINUTE_MS })
+  ask('share', 100, { nowMs: MINUTE_MS })
+  ask('shop', 1, { nowMs: 2 * MINUTE_MS })
+  expect(await requests()).toEqual({ 'shop 2xx': 2, 'other 2xx': 101 })
 })

@@ -6,6 +6,7 @@ import type { Metrics } from '#io/metrics/metrics.ts'
 import { ERROR_CAUSES, type ErrorCause } from '#io/net/http/local-reply.ts'
 import type { Outcome } from './routing/client-exchange.ts'
 import { displayName } from '../base/tenants/route-key.ts'
+import type { ShareEndpoints } from '../ingress/access/share-endpoints.ts'
 import { REQUEST_OUTCOMES, type RequestOutcome } from './request-outcome.ts'
 
 /** The label shared by all endpoints that have no time series of their own. */
@@ -40,11 +41,16 @@ export interface EndpointRequest {
    * serves.
    */
   readonly hadUpstream: boolean
+  /** Whether `cause` concerns only the owner of a share. */
+  readonly isShareError: boolean
 }
+
+type RequestCount = readonly [routeKey: RouteKey, requests: number]
 
 interface MetricFamilies {
   readonly requests: Family<Counter>
   readonly errors: Family<Counter>
+  readonly shareErrors: Family<Counter>
   readonly outcomes: Family<Counter>
   readonly latency: Family<Histogram>
 }
@@ -60,13 +66,20 @@ export class EndpointMetrics {
   private readonly families: MetricFamilies
   private readonly slotsMax: number
   private readonly isServed: (routeKey: RouteKey) => boolean
+  private readonly shares: Pick<ShareEndpoints, 'has'>
   private readonly slots = new Map<RouteKey, EndpointSeries>()
   private readonly overflowSeries: EndpointSeries
   /** Request counts since the last ranking, for endpoints that are not tracked individually. */
   private readonly candidates = new Map<RouteKey, number>()
   private lastRankedAtMs = 0
 
-  constructor(metrics: Metrics, slotsMax: number, isServed: (routeKey: RouteKey) => boolean) {
+  constructor(
+    metrics: Metrics,
+    slotsMax: number,
+    isServed: (routeKey: RouteKey) => boolean,
+    shares: Pick<ShareEndpoints, 'has'>,
+  ) {
+    this.shares = shares
     this.isServed = isServed
     this.slotsMax = slotsMax
     this.families = {
@@ -79,6 +92,12 @@ export class EndpointMetrics {
         'piko_endpoint_errors_total',
         'Requests that did not get a complete response from the service, by reason. Tracked ' +
           'for the busiest endpoints.',
+        ['endpoint', 'reason'],
+      ),
+      shareErrors: metrics.counterFamily(
+        'piko_endpoint_share_errors_total',
+        "Requests that failed because of a share's service or machine, by reason. Tracked for " +
+          'the busiest endpoints.',
         ['endpoint', 'reason'],
       ),
       outcomes: metrics.counterFamily(
@@ -152,17 +171,26 @@ export class EndpointMetrics {
 
   private replaceLeastActive(): void {
     const count = Math.ceil(this.slotsMax * REPLACED_ENDPOINTS_FRACTION_MAX)
-    const busiestCandidates = [...this.candidates].toSorted(([, a], [, b]) => b - a).slice(0, count)
-    const leastActiveSlots = [...this.slots].toSorted(
-      ([, a], [, b]) => a.recentRequests - b.recentRequests,
-    )
-    for (const [i, [routeKey, requests]] of busiestCandidates.entries()) {
-      const [evictedKey, series] = leastActiveSlots[i] as [RouteKey, EndpointSeries]
-      if (requests <= series.recentRequests) return
-      series.remove()
+    const busiestCandidates = [...this.candidates]
+      .toSorted((a, b) => this.compareRanks(b, a))
+      .slice(0, count)
+    const leastActiveSlots = [...this.slots]
+      .map(([routeKey, series]): RequestCount => [routeKey, series.recentRequests])
+      .toSorted((a, b) => this.compareRanks(a, b))
+    for (const [i, candidate] of busiestCandidates.entries()) {
+      const evicted = leastActiveSlots[i] as RequestCount
+      if (this.compareRanks(candidate, evicted) <= 0) return
+      const [evictedKey] = evicted
+      const [routeKey, requests] = candidate
+      this.slots.get(evictedKey)?.remove()
       this.slots.delete(evictedKey)
       this.assignSlot(routeKey).recentRequests = requests
     }
+  }
+
+  /** Shares rank below all other endpoints, which need their own series to raise an alert. */
+  private compareRanks([keyA, requestsA]: RequestCount, [keyB, requestsB]: RequestCount): number {
+    return Number(this.shares.has(keyB)) - Number(this.shares.has(keyA)) || requestsA - requestsB
   }
 }
 
@@ -183,7 +211,7 @@ class EndpointSeries {
     this.latency = families.latency.withLabels(label)
   }
 
-  count({ status, durationMs, cause }: EndpointRequest): void {
+  count({ status, durationMs, cause, isShareError }: EndpointRequest): void {
     this.recentRequests += 1
     const statusClass = Math.floor(status / 100)
     const requests = (this.requests[statusClass] ??= this.families.requests.withLabels(
@@ -192,7 +220,9 @@ class EndpointSeries {
     ))
     requests.inc()
     this.latency.observe(durationMs / 1_000)
-    if (cause !== undefined) this.families.errors.withLabels(this.label, cause).inc()
+    if (cause === undefined) return
+    this.families.errors.withLabels(this.label, cause).inc()
+    if (isShareError) this.families.shareErrors.withLabels(this.label, cause).inc()
   }
 
   countOutcome(outcome: RequestOutcome): void {
@@ -204,10 +234,13 @@ class EndpointSeries {
   }
 
   remove(): void {
-    const { requests, errors, outcomes, latency } = this.families
+    const { requests, errors, shareErrors, outcomes, latency } = this.families
     latency.remove(this.label)
     for (const status of STATUS_CLASSES) requests.remove(this.label, status)
     for (const outcome of REQUEST_OUTCOMES) outcomes.remove(this.label, outcome)
-    for (const cause of ERROR_CAUSES) errors.remove(this.label, cause)
+    for (const cause of ERROR_CAUSES) {
+      errors.remove(this.label, cause)
+      shareErrors.remove(this.label, cause)
+    }
   }
 }

@@ -49,6 +49,7 @@ import { TlsPassthrough } from './tls-passthrough.ts'
 const SHUTDOWN_REPLY: LocalReply = {
   ...ERROR_REPLIES.unreachable,
   cause: 'tunnel_lost',
+  isNodeFailure: true,
   detail: 'the node is shutting down',
   abortReason: 'node-stopped',
 }

@@ -26,6 +26,15 @@ export const FAILURE_OUTCOMES: readonly RequestOutcome[] = [
   'no_agent',
 ]
 
+/** The errors that arise at the far end of a tunnel. On a share, they concern only its owner. */
+export const OWNER_CAUSES: readonly ErrorCause[] = [
+  'no_upstreams',
+  'service_unreachable',
+  'service_failed',
+  'timeout',
+  'tunnel_lost',
+]
+
 const OUTCOMES_BY_CAUSE: Readonly<Record<ErrorCause, RequestOutcome>> = {
   no_upstreams: 'no_agent',
   tunnel_lost: 'no_agent',

@@ -6,10 +6,12 @@ import type { Metrics } from '#io/metrics/metrics.ts'
 import { type RequestCounters, RequestMetrics } from '#io/metrics/request-metrics.ts'
 import type { ClientProtocol } from '#io/net/edge/client-request.ts'
 import { ERROR_CAUSES, type ErrorCause } from '#io/net/http/local-reply.ts'
+import type { ShareEndpoints } from '../ingress/access/share-endpoints.ts'
 import { callerName, methodLabel } from '../ingress/edge/edge-request.ts'
 import type { BodyObserver, RequestObserver, Outcome } from './routing/client-exchange.ts'
 import { EndpointMetrics } from './endpoint-metrics.ts'
 import { classifyOutcome, REQUEST_OUTCOMES, type RequestOutcome } from './request-outcome.ts'
+import { ShareMetrics } from './share-metrics.ts'
 
 /** A request's byte counts and duration so far, as reported in the access log. */
 export interface RequestUsage {
@@ -41,6 +43,7 @@ export interface RequestTelemetryOptions {
   readonly endpointMetricsMax: number
   /** Whether any node has an upstream for the endpoint. */
   readonly isServed: (routeKey: RouteKey) => boolean
+  readonly shares: ShareEndpoints
 }
 
 /** Records request metrics, writes the access log, and notifies the watchers. */
@@ -50,10 +53,13 @@ export class RequestTelemetry implements RequestObserver {
   private readonly outcomeCounters: ReadonlyMap<RequestOutcome, Counter>
   private readonly protocolCounters: Readonly<Record<ClientProtocol, Counter>>
   private readonly endpointMetrics: EndpointMetrics
+  private readonly shares: ShareEndpoints
+  private readonly shareMetrics: ShareMetrics
   private readonly accessLog: AccessLog
   private readonly watchers: RequestWatcher[] = []
 
-  constructor({ metrics, accessLog, endpointMetricsMax, isServed }: RequestTelemetryOptions) {
+  constructor(options: RequestTelemetryOptions) {
+    const { metrics, accessLog, endpointMetricsMax, isServed, shares } = options
     this.counters = new RequestMetrics(metrics, 'piko_proxy').scope()
     const errors = metrics.counterFamily(
       'piko_proxy_errors_total',
@@ -82,7 +88,9 @@ export class RequestTelemetry implements RequestObserver {
       TLS: protocolFamily.withLabels('TLS'),
       TCP: protocolFamily.withLabels('TCP'),
     }
-    this.endpointMetrics = new EndpointMetrics(metrics, endpointMetricsMax, isServed)
+    this.endpointMetrics = new EndpointMetrics(metrics, endpointMetricsMax, isServed, shares)
+    this.shares = shares
+    this.shareMetrics = new ShareMetrics(metrics)
     this.accessLog = accessLog
   }
 
@@ -138,7 +146,13 @@ export class RequestTelemetry implements RequestObserver {
     })
     this.protocolCounters[request.protocol].inc()
     const hadUpstream = attempts > 0
-    this.endpointMetrics.record({ routeKey, status, durationMs, cause, hadUpstream }, nowMs)
+    const requestedKey = routeKey ?? request.rejectedRouteKey
+    const isShare = requestedKey !== undefined && this.shares.has(requestedKey)
+    const isShareError = isShare && this.shareMetrics.record(outcome)
+    this.endpointMetrics.record(
+      { routeKey, status, durationMs, cause, hadUpstream, isShareError },
+      nowMs,
+    )
     // A connection was counted when it opened.
     if (status !== 101) this.countOutcome(outcome)
     if (cause !== undefined) this.errorCounters.get(cause)?.inc()

@@ -14,6 +14,9 @@ export interface AlertCase {
 
 const NODE = { job: 'piko', instance: 'n1' }
 const OF_NODE = 'job="piko", instance="n1"'
+/** A node that counts shares. The series of `n1` are those of an older node, which does not. */
+const OF_SHARING = 'job="piko", instance="n3"'
+const OF_SHARE = `${OF_SHARING}, endpoint="public-a--b"`
 const OF_ACME = `${OF_NODE}, port="proxy", source="acme"`
 const AGENT = { job: 'agents', instance: 'a1' }
 const OF_AGENT = 'job="agents", instance="a1"'
@@ -28,15 +31,25 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     fires: {
       [`piko_proxy_errors_total{${OF_NODE}, reason="timeout"}`]: growing(60),
       [`piko_proxy_requests_total{${OF_NODE}, status="200"}`]: growing(600),
+      // Busy shares do not dilute the ratio, and Piko's failures on their requests count.
+      [`piko_proxy_errors_total{${OF_SHARING}, reason="relay"}`]: growing(150),
+      [`piko_proxy_errors_total{${OF_SHARING}, reason="timeout"}`]: growing(6_000),
+      [`piko_proxy_share_errors_total{${OF_SHARING}, reason="timeout"}`]: growing(6_000),
+      [`piko_proxy_requests_total{${OF_SHARING}, status="502"}`]: growing(60_150),
+      [`piko_proxy_share_requests_total{${OF_SHARING}}`]: growing(60_000),
     },
     silent: {
+      [`piko_proxy_errors_total{${OF_SHARING}, reason="timeout"}`]: growing(600),
+      [`piko_proxy_share_errors_total{${OF_SHARING}, reason="timeout"}`]: growing(600),
+      [`piko_proxy_requests_total{${OF_SHARING}, status="504"}`]: growing(600),
+      [`piko_proxy_share_requests_total{${OF_SHARING}}`]: growing(600),
       [`piko_proxy_errors_total{${OF_NODE}, reason="refused"}`]: growing(600),
       [`piko_proxy_errors_total{${OF_NODE}, reason="client_closed"}`]: growing(600),
       [`piko_proxy_errors_total{${OF_NODE}, reason="timeout"}`]: growing(24),
       [`piko_proxy_requests_total{${OF_NODE}, status="200"}`]: growing(600),
     },
     labels: { job: 'piko' },
-    value: '10%',
+    value: '28%',
   },
   PikoEndpointFailing: {
     fires: {
@@ -51,17 +64,20 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
       [`piko_endpoint_errors_total{${OF_NODE}, endpoint="other", reason="no_upstreams"}`]:
         growing(60),
       [`piko_endpoint_requests_total{${OF_NODE}, endpoint="other", status="5xx"}`]: growing(60),
-      [`piko_endpoint_errors_total{${OF_NODE}, endpoint="public-a--b", reason="no_upstreams"}`]:
-        growing(60),
-      [`piko_endpoint_requests_total{${OF_NODE}, endpoint="public-a--b", status="5xx"}`]:
-        growing(60),
+      [`piko_endpoint_errors_total{${OF_SHARE}, reason="timeout"}`]: growing(60),
+      [`piko_endpoint_share_errors_total{${OF_SHARE}, reason="timeout"}`]: growing(60),
+      [`piko_endpoint_requests_total{${OF_SHARE}, status="5xx"}`]: growing(60),
     },
     labels: { job: 'piko', endpoint: 'a' },
     value: '100%',
   },
   PikoRetriesDenied: {
     fires: { [`piko_proxy_retries_total{${OF_NODE}, result="denied"}`]: growing(1) },
-    silent: { [`piko_proxy_retries_total{${OF_NODE}, result="sent"}`]: growing(1) },
+    silent: {
+      [`piko_proxy_retries_total{${OF_NODE}, result="sent"}`]: growing(1),
+      [`piko_proxy_retries_total{${OF_SHARING}, result="denied"}`]: growing(1),
+      [`piko_proxy_share_retries_denied_total{${OF_SHARING}}`]: growing(1),
+    },
     labels: { job: 'piko' },
   },
   PikoNodeDown: {
@@ -126,8 +142,14 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     labels: { job: 'piko' },
   },
   PikoTunnelsLost: {
-    fires: { [`piko_upstreams_connected_upstreams{${OF_NODE}}`]: '100x114 40x6' },
+    fires: {
+      [`piko_upstreams_connected_upstreams{${OF_NODE}}`]: '100x114 40x6',
+      [`piko_upstreams_connected_upstreams{${OF_SHARING}}`]: constant(500),
+      [`piko_upstreams_share_upstreams{${OF_SHARING}}`]: constant(500),
+    },
     silent: {
+      [`piko_upstreams_connected_upstreams{${OF_SHARING}}`]: '500x114 0x6',
+      [`piko_upstreams_share_upstreams{${OF_SHARING}}`]: '500x114 0x6',
       [`piko_upstreams_connected_upstreams{${OF_NODE}}`]: '100x114 40x6',
       'piko_upstreams_connected_upstreams{job="piko", instance="n2"}': '0x114 60x6',
     },

@@ -5,7 +5,7 @@ import { createServer as createHttpsServer } from 'node:https'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { freeAddress, startCluster } from '../../support/piko/cluster.ts'
+import { freeAddress, metricOf, startCluster, waitForEndpoint } from '../../support/piko/cluster.ts'
 import { eventually } from '../../support/runner/eventually.ts'
 import { responseTo } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
@@ -59,6 +59,21 @@ test('piko http reports the service and its requests, and stops with a WebSocket
   client.send(`GET / HTTP/1.1\r\nHost: ${new URL(url).host}\r\n${upgradeHeaders}`)
   await client.head()
   expect(await share.stop('SIGINT')).toMatchObject({ code: 0, stderr: '' })
+})
+
+test("a share's stopped service counts as its owner's failure, also on another node", async () => {
+  const [nodes, { port }] = await Promise.all([startCluster(2), freeAddress()])
+  const line = `http ${port} --name web --connect.tunnels 1 --url ${upstreamUrl(nodes[0])}`
+  const [, url] = await start(line).line(/^Forwarding {2}(\S+)/)
+  await waitForEndpoint(nodes[1], 'n1', { endpointId: 'local--web' })
+  expect(await metricOf(nodes[0], 'piko_upstreams_share_upstreams')).toBe(1)
+  for (const node of nodes) {
+    expect(await get(node, url)).toBe(502)
+    const errors = 'piko_proxy_share_errors_total{reason="service_unreachable"}'
+    expect(await metricOf(node, errors)).toBe(1)
+  }
+  const { stdout } = await runPiko(`status ${atNode(nodes[1])}`)
+  expect(stdout).toMatch(/2 service unreachable\nFailing +none/)
 })
 
 test('one of two simultaneous runs keeps the name, and a killed run frees it', async () => {

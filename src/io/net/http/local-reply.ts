@@ -16,6 +16,8 @@ export interface LocalReply {
   readonly cause?: ErrorCause
   /** The request's outcome, where `status` and `cause` would imply a different one. */
   readonly outcome?: 'denied' | 'rate_limited' | 'service_unreachable' | undefined
+  /** Set if the node itself ended the request, although `cause` points to the upstream. */
+  readonly isNodeFailure?: boolean
   /** The specific failure, for logs. Sent to the client as `reason` if `showsDetail` is set. */
   readonly detail?: string | undefined
   readonly showsDetail?: boolean

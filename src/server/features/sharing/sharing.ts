@@ -1,6 +1,6 @@
 import { SHARING_KEY } from '#core/routing-table/node.ts'
 import { createCallHandler } from '../../cluster/rpc/call.ts'
-import { defineFeature } from '../feature.ts'
+import { defineFeature, type NodeServices } from '../feature.ts'
 import { NodeQueries, PROXY_PORT_CALL } from './node-queries.ts'
 import { createTunnelAgesHandler } from './replaced-listener.ts'
 import { Reservation } from './reservation.ts'
@@ -20,6 +20,11 @@ export const sharing = defineFeature({
     }
     if (config.sharing.enabled) reservation.configure(config.sharing)
     primary?.problems.watch(() => reservation.getProblems())
+    node.metrics.gauge(
+      'piko_upstreams_share_upstreams',
+      'Upstreams of shares that are connected to this node.',
+      () => countShareUpstreams(node),
+    )
     return {
       handlers: [
         createTunnelAgesHandler(node),
@@ -53,3 +58,9 @@ export const sharing = defineFeature({
     }
   },
 })
+
+function countShareUpstreams({ registry, shares }: NodeServices): number {
+  let total = 0
+  for (const [routeKey, count] of registry.counts()) if (shares.has(routeKey)) total += count
+  return total
+}

@@ -71,6 +71,9 @@ const healthSchema = object('EndpointHealth', "An endpoint's health in the last 
   stopped_share: optional(
     flag('True for an offline share of `piko http` or `piko tcp`, which is never `failing`.'),
   ),
+  share_error: optional(
+    flag("True if `last_error` comes from a share's service or machine, and not from Piko."),
+  ),
   last_error: optional(
     object('EndpointError', 'The most recent error.', {
       time: time('When the request ended.'),

@@ -6,8 +6,10 @@ import { AccessLog } from '#io/log/access-log.ts'
 import { RecordingLogger } from '#test/support/piko/recording-logger.ts'
 import { Metrics } from '#io/metrics/metrics.ts'
 import type { ErrorCause } from '#io/net/http/local-reply.ts'
+import { ShareEndpoints } from '../../ingress/access/share-endpoints.ts'
 import type { EdgeRequest } from '../../ingress/edge/edge-request.ts'
 import { RequestTelemetry } from '../../proxy/request-telemetry.ts'
+import { EVICTED_RESPONSE } from '../../proxy/routing/failure.ts'
 import { toRouteKey } from '../../base/tenants/route-key.ts'
 import { STEP_MS } from './traffic-points.ts'
 import { TrafficView } from './traffic-view.ts'
@@ -21,9 +23,12 @@ const STEP_COUNT = 90
 const NO_FIELDS = { allowList: [], blockList: [] }
 
 /** A node with real telemetry; `n2` gives no response. */
-function startNode() {
+function startNode({ isSharing = false, isAuthDisabled = true } = {}) {
+  const metrics = new Metrics()
+  const shares = new ShareEndpoints({ sharingRule: isSharing ? {} : undefined }, { isAuthDisabled })
   const telemetry = new RequestTelemetry({
-    metrics: new Metrics(),
+    metrics,
+    shares,
     accessLog: new AccessLog(new RecordingLogger(), {
       disable: true,
       level: 'info',
@@ -40,7 +45,7 @@ function startNode() {
   const view = new TrafficView({
     table,
     tenants: { deleted: new DeletedTenants() },
-    config: { sharing: { enabled: false } },
+    shares,
     calls: calls.from('n1'),
     retryBudget: {
       get sentCount() {
@@ -51,13 +56,14 @@ function startNode() {
   })
   telemetry.watch(view.watcher)
   calls.handle('n1', ...view.handlers)
-  return { view, telemetry, counts, table }
+  return { view, telemetry, counts, table, metrics }
 }
 
 function request(
   telemetry: RequestTelemetry,
   endpointId: string,
   end: ErrorCause | number = 200,
+  reply = undefined,
 ): void {
   const cause = typeof end === 'string' ? end : undefined
   telemetry.finished(telemetry.started(), {
@@ -77,6 +83,7 @@ function request(
     attempts: 1,
     reason: cause,
     cause,
+    reply,
   })
 }
 
@@ -178,11 +185,11 @@ test('TrafficView: lists a node that does not respond as missing', async () => {
 })
 
 test.each([
-  [true, ['shop']],
-  [false, ['public-ann--web', 'shop']],
-])('TrafficView: with sharing %s, the failing offline endpoints are %j', async (enabled, ids) => {
-  const { view, telemetry } = startNode()
-  view.reload({ sharing: { enabled } })
+  [{ isSharing: true, isAuthDisabled: false }, ['local--web', 'shop']],
+  [{ isSharing: false, isAuthDisabled: false }, ['local--web', 'public-ann--web', 'shop']],
+  [{ isSharing: false, isAuthDisabled: true }, ['public-ann--web', 'shop']],
+])('TrafficView: with %j, the failing offline endpoints are %j', async (options, ids) => {
+  const { view, telemetry } = startNode(options)
   for (const id of ['public-ann--web', 'local--web', 'shop']) request(telemetry, id, 'timeout')
   vi.advanceTimersByTime(STEP_MS + 1_000)
   const { health } = await view.readByEndpoint({ canReadPrivate: true })
@@ -207,4 +214,27 @@ test('TrafficView: requests that arrived while a share was stopped do not make i
     (await view.read({ tenant: '' })).failing,
   ])
     expect(endpoints).toMatchObject([{ endpoint_id: 'local--broken' }])
+})
+
+test.each([
+  ['a stopped service', 'service_unreachable', undefined, [1, 1, 1], true],
+  ['a slow service', 'timeout', undefined, [1, 1, 1], true],
+  ['a truncated response', 'service_failed', undefined, [1, 1, 1], true],
+  ['a lost tunnel', 'tunnel_lost', undefined, [1, 1, 1], true],
+  ['a 500', 500, undefined, [1, 0, 0], true],
+  ['a failed relay', 'relay', undefined, [0, 0, 0], undefined],
+  ['a node out of memory', 'service_failed', EVICTED_RESPONSE, [0, 0, 0], undefined],
+])('TrafficView: attributes %s on a share', async (_, end, reply, counts, isShareError) => {
+  const { view, telemetry, table, metrics } = startNode({ isSharing: true })
+  vi.spyOn(table, 'countUpstreams').mockReturnValue(1)
+  for (const id of ['public-ann--web', 'shop']) request(telemetry, id, end, reply)
+  const { health } = await view.readByEndpoint({ canReadPrivate: true })
+  expect(health.map((endpoint) => endpoint.share_error)).toEqual([isShareError, undefined])
+  const lines = (await metrics.text()).split('\n')
+  const total = (name) =>
+    lines
+      .filter((line) => line.startsWith(`piko_${name}_total`))
+      .reduce((sum, line) => sum + Number(line.split(' ')[1]), 0)
+  const names = ['proxy_share_requests', 'proxy_share_errors', 'endpoint_share_errors']
+  expect(names.map(total)).toEqual(counts)
 })

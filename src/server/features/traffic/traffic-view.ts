@@ -1,5 +1,3 @@
-import { ANONYMOUS_PREFIX } from '#io/auth/tokens/account.ts'
-import { isReservedName } from '#std/reserved-name.ts'
 import { type RouteKey, asRouteKey } from '#core/routing-table/route-key.ts'
 import {
   defineCall,
@@ -18,6 +16,7 @@ import {
 } from './traffic-operations.ts'
 import { toRouteKey, splitRouteKey } from '../../base/tenants/route-key.ts'
 import { gather, reachableIds } from '../../cluster/rpc/gather.ts'
+import { OWNER_CAUSES } from '../../proxy/request-outcome.ts'
 import { type HealthReport, mergeHealthReports, toHealthDocument } from './health-report.ts'
 import { listReasons, type ReasonReport } from './outcome-reasons.ts'
 import {
@@ -87,7 +86,7 @@ const SAMPLE_DELAY_MS = 100
 
 type TrafficViewOptions = Pick<
   NodeServices,
-  'table' | 'calls' | 'retryBudget' | 'limits' | 'config' | 'tenants'
+  'table' | 'calls' | 'retryBudget' | 'limits' | 'shares' | 'tenants'
 >
 
 /** Serves the traffic API by merging the counts of all nodes. */
@@ -117,20 +116,14 @@ export class TrafficView implements TrafficReader {
   ]
   readonly watcher: TrafficRecorder
   private readonly options: TrafficViewOptions
-  private isSharingEnabled: boolean
   private lastSample = { retries: 0, limited: 0 }
   private timer: NodeJS.Timeout | undefined
 
   constructor(options: TrafficViewOptions) {
     this.options = options
-    this.isSharingEnabled = options.config.sharing.enabled
     this.watcher = new TrafficRecorder(options.table)
     options.tenants.deleted.watchReuse((tenantId) => this.watcher.forgetTenant(tenantId))
     this.scheduleSample()
-  }
-
-  reload({ sharing }: NodeServices['config']): void {
-    this.isSharingEnabled = sharing.enabled
   }
 
   close(): void {
@@ -196,33 +189,29 @@ export class TrafficView implements TrafficReader {
     const { results } = await gather(this.options.calls, nodeIds, HEALTH_CALL, query)
     return mergeHealthReports(results.flat()).map((report) => {
       const health = toHealthDocument(report, canReadPrivate)
+      if (!this.options.shares.has(report.routeKey)) return health
       if (this.isStoppedShare(report.routeKey))
         return Object.assign(health, { failing: false, stopped_share: true })
-      const hasRestarted =
-        this.isShare(report.routeKey) && report.lastError?.cause === 'no_upstreams'
-      return hasRestarted
-        ? Object.assign(health, { failing: false, last_error: undefined })
-        : health
+      if (report.lastError === undefined) return health
+      const { cause } = report.lastError
+      // The share has restarted since.
+      if (cause === 'no_upstreams')
+        return Object.assign(health, { failing: false, last_error: undefined })
+      // An error without a cause is the service's own 5xx response.
+      const isOwnerError = cause === undefined || OWNER_CAUSES.includes(cause)
+      return isOwnerError ? Object.assign(health, { share_error: true }) : health
     })
   }
 
   /** Shares are temporary, so requests that still arrive for an offline one are not an outage. */
   private isStoppedShare(routeKey: RouteKey): boolean {
-    return this.isShare(routeKey) && this.options.table.countUpstreams(routeKey) === 0
+    return this.options.shares.has(routeKey) && this.options.table.countUpstreams(routeKey) === 0
   }
 
   private withoutShareDowntime(report: EndpointErrors): EndpointErrors {
-    if (!this.isShare(report.routeKey)) return report
+    if (!this.options.shares.has(report.routeKey)) return report
     const errors = Object.entries(report.errors).filter(([cause]) => cause !== 'no_upstreams')
     return { ...report, errors: Object.fromEntries(errors) }
-  }
-
-  private isShare(routeKey: RouteKey): boolean {
-    const { tenantId, endpointId } = splitRouteKey(routeKey)
-    const isShare =
-      endpointId.startsWith(ANONYMOUS_PREFIX) ||
-      (this.isSharingEnabled && isReservedName(endpointId))
-    return isShare && tenantId === ''
   }
 
   /** Fetches the failing endpoints from the given nodes. Older releases do not report any. */

@@ -76,6 +76,7 @@ export const TRUNCATED_RESPONSE: LocalReply = {
 export const EVICTED_RESPONSE: LocalReply = {
   ...ERROR_REPLIES.unreachable,
   outcome: 'rate_limited',
+  isNodeFailure: true,
   resetCode: ErrorCode.enhanceYourCalm,
 }
 

@@ -5,10 +5,12 @@ import { Metrics } from '#io/metrics/metrics.ts'
 import { ENDPOINTS_MAX, RetryBudget, RETRY_TOKENS_MAX } from './retry-budget.ts'
 
 const SHOP = asRouteKey('shop')
+const SHARE = asRouteKey('public-ann--web')
+const SHARES = { has: (routeKey) => routeKey === SHARE }
 
 /** A budget with only the given number of retries left. */
 function allowanceWith(saved: number): RetryBudget {
-  const allowance = new RetryBudget(new Metrics())
+  const allowance = new RetryBudget(new Metrics(), SHARES)
   for (let i = saved; i < RETRY_TOKENS_MAX; i++) allowance.tryWithdraw(SHOP)
   return allowance
 }
@@ -45,14 +47,16 @@ test('RetryBudget: always grants retries if one request in five fails', () => {
 
 test('RetryBudget: counts granted and denied retries', async () => {
   const metrics = new Metrics()
-  const allowance = new RetryBudget(metrics)
+  const allowance = new RetryBudget(metrics, SHARES)
   const granted = Array.from({ length: 1_001 }, () => allowance.tryWithdraw(SHOP))
   expect(granted.indexOf(false)).toBe(1_000)
   for (let i = 0; i < 5; i++) allowance.deposit(SHOP)
   expect(allowance.tryWithdraw(SHOP)).toBe(true)
+  for (let i = 0; i < 1_002; i++) allowance.tryWithdraw(SHARE)
   const text = await metrics.text()
-  expect(text).toContain('piko_proxy_retries_total{result="sent"} 1001')
-  expect(text).toContain('piko_proxy_retries_total{result="denied"} 1')
+  expect(text).toContain('piko_proxy_share_retries_denied_total 2')
+  expect(text).toContain('piko_proxy_retries_total{result="sent"} 2001')
+  expect(text).toContain('piko_proxy_retries_total{result="denied"} 3')
 })
 
 test('RetryBudget: each endpoint has its own retry budget', () => {

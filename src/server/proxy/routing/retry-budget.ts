@@ -2,6 +2,7 @@ import type { RouteKey } from '#core/routing-table/route-key.ts'
 import type { Counter } from '#io/metrics/counter.ts'
 import type { Metrics } from '#io/metrics/metrics.ts'
 import { BoundedMap } from '#std/bounded-map.ts'
+import type { ShareEndpoints } from '../../ingress/access/share-endpoints.ts'
 
 /** The long-run ratio of retries to requests, so retries add at most 20% load. */
 const RETRY_RATIO = 0.2
@@ -27,13 +28,15 @@ export const ENDPOINTS_MAX = 10_000
 export class RetryBudget {
   private readonly sentCounter: Counter
   private readonly deniedCounter: Counter
+  private readonly shareDeniedCounter: Counter
+  private readonly shares: Pick<ShareEndpoints, 'has'>
   /**
    * Each endpoint's remaining retries. Endpoints at the full balance (RETRY_TOKENS_MAX) have no
    * entry.
    */
   private readonly balances = new BoundedMap<RouteKey, number>(ENDPOINTS_MAX)
 
-  constructor(metrics: Metrics) {
+  constructor(metrics: Metrics, shares: Pick<ShareEndpoints, 'has'>) {
     const retryCounters = metrics.counterFamily(
       'piko_proxy_retries_total',
       'Retries of failed requests on another upstream, by result: sent, or denied by the ' +
@@ -42,6 +45,11 @@ export class RetryBudget {
     )
     this.sentCounter = retryCounters.withLabels('sent')
     this.deniedCounter = retryCounters.withLabels('denied')
+    this.shareDeniedCounter = metrics.counter(
+      'piko_proxy_share_retries_denied_total',
+      'Retries of requests to shares that the retry budget denied.',
+    )
+    this.shares = shares
   }
 
   /** The number of retries sent. */
@@ -64,6 +72,7 @@ export class RetryBudget {
     const balance = this.balances.get(routeKey) ?? RETRY_TOKENS_MAX
     if (balance < 1) {
       this.deniedCounter.inc()
+      if (this.shares.has(routeKey)) this.shareDeniedCounter.inc()
       return false
     }
     this.balances.set(routeKey, balance - 1)
