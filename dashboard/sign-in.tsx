@@ -2,7 +2,11 @@ import type { JSX, TargetedSubmitEvent } from 'preact'
 import { useEffect } from 'preact/hooks'
 import type { LoginDocument } from '#server/admin/admin-login.ts'
 import { useApp, useDocument } from './app.ts'
+import { Command } from './parts/command.tsx'
 import { toSentence } from './parts/state.tsx'
+
+const TOKEN_COMMAND =
+  'piko token create --key-file piko/admin.pem --sub "$(whoami)" --admin write --expires-in 720h'
 
 /**
  * The sign-in page. Shows single sign-on, a token form or both, depending on the admin port's
@@ -41,6 +45,24 @@ function Login({ login }: { login: LoginDocument }): JSX.Element {
   )
 }
 
+/** The same for every installation, because anyone who can reach the port sees it. */
+function TokenHelp(): JSX.Element {
+  return (
+    <>
+      <p>
+        If you used <code>piko init</code>, a token is in <code>piko/admin.token</code>, in the
+        directory where you ran it. To create another one, run this there:
+      </p>
+      <Command text={TOKEN_COMMAND} />
+      <p class="label">
+        Any other token must be valid for the nodes’ <code>admin.auth</code> settings and have read
+        access. To make changes, it needs the claim <code>piko.admin: write</code>. Scoped tokens
+        are for the CLI and the API only.
+      </p>
+    </>
+  )
+}
+
 function TokenForm(): JSX.Element {
   const app = useApp()
   const { failure } = useDocument('/cluster', 2_000)
@@ -52,11 +74,6 @@ function TokenForm(): JSX.Element {
   }
   return (
     <form onSubmit={submit}>
-      <p>
-        Enter a token with read access that is valid for the nodes’ <code>admin.auth</code>{' '}
-        settings. To make changes, the token needs the claim <code>piko.admin: write</code>. Scoped
-        tokens are for the CLI and the API only.
-      </p>
       <label for="token">Token</label>
       <input
         id="token"
@@ -76,6 +93,7 @@ function TokenForm(): JSX.Element {
         Sign in
       </button>
       <p class="label">The token is stored only in this tab, until you close it.</p>
+      <TokenHelp />
     </form>
   )
 }

@@ -45,6 +45,8 @@ export interface FormSpec {
   readonly chooseName?: (api: ApiClient, values: Values) => Promise<string>
   /** Runs just before the request is sent. Rejects with an error for the form to show. */
   readonly precondition?: (api: ApiClient) => Promise<void>
+  /** Runs after the request has succeeded. Must not reject. */
+  readonly after?: (api: ApiClient, values: Values) => Promise<void>
   /** If set, the user must see the effect before the request is sent. */
   readonly preview?: (api: ApiClient, request: FormRequest) => Promise<Preview>
   /** Replaces the form after it succeeds. By default, the dialog closes. */

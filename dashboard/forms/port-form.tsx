@@ -1,6 +1,7 @@
 import type { JSX } from 'preact'
 import type { PortDocument } from '#server/features/ports/port-operations.ts'
 import { formatHostPort } from '#std/host-port.ts'
+import { warnIfUnknownEndpoint } from '../api/unknown-endpoint.ts'
 import { Command } from '../parts/command.tsx'
 import { ConfigFileLabel, FormButton } from './form-button.tsx'
 import type { FormSpec } from './form-spec.ts'
@@ -30,6 +31,8 @@ const OPEN_PORT_FORM: FormSpec = {
       throw new Error('either enter the allowed IP addresses, or select "Allow everyone"')
     return values['for'] === 'never' ? { ...values, for: undefined } : values
   },
+  after: async (api, { id, tenant = '' }) =>
+    warnIfUnknownEndpoint(api, { id: id as string, tenantId: tenant as string }),
   renderResult: (port) => (
     <>
       <p>The port is open. Clients connect to:</p>

@@ -47,6 +47,7 @@ export function ResourceForm({ spec, operation, close }: FormProps): JSX.Element
     }
     await spec.precondition?.(api)
     const response = await api.call(request.method, request.url, request.body)
+    await spec.after?.(api, values)
     documents.refresh()
     result.value = spec.renderResult?.(response, values)
     if (result.value === undefined) close()

@@ -5,6 +5,7 @@ import type {
   CapturedRequestsDocument,
 } from '#server/features/inspector/capture-operations.ts'
 import type { ApiClient, ApiFailure } from '../api/api-client.ts'
+import { warnIfUnknownEndpoint } from '../api/unknown-endpoint.ts'
 import type { LoggedRequest } from './request-log.ts'
 
 /** How many requests the page keeps. Older ones are dropped. */
@@ -37,6 +38,7 @@ export class CaptureReader {
   /** Builds the capture's API path, including the tenant and an optional action such as `/stop`. */
   readonly path: (action?: string) => string
   private readonly api: ApiClient
+  private readonly endpoint: { id: string; tenantId: string }
   private timer: number | undefined
   private cursor = ''
   private nextKey = 0
@@ -46,6 +48,7 @@ export class CaptureReader {
 
   constructor(api: ApiClient, { id, tenantId }: { id: string; tenantId: string }) {
     this.api = api
+    this.endpoint = { id, tenantId }
     const tenant = encodeURIComponent(tenantId)
     this.path = (action = '') =>
       `/endpoints/${encodeURIComponent(id)}/capture${action}?tenant=${tenant}`
@@ -67,6 +70,7 @@ export class CaptureReader {
     this.startedAtMs = performance.now()
     this.reset()
     this.pollIfVisible()
+    await warnIfUnknownEndpoint(this.api, this.endpoint)
   }
 
   async stop(): Promise<void> {

@@ -19,7 +19,7 @@ export function ChangesPage(): JSX.Element {
   const limit = Math.min(useRowLimit(), CHANGES_MAX)
   // One extra event shows whether there are more.
   const { value, failure } = useLastValue(
-    useDocument<{ events: readonly EventDocument[] }>(
+    useDocument<{ events: readonly EventDocument[]; since?: string }>(
       `/events/recent?limit=${limit + 1}&types=${CHANGE_TYPES.join(',')}`,
       3_000,
     ),
@@ -31,7 +31,13 @@ export function ChangesPage(): JSX.Element {
         <h1>Recent changes</h1>
       </header>
       <p class="label">
-        Nodes keep only recent events. For a permanent audit trail, store the{' '}
+        {value?.since !== undefined && (
+          <>
+            This record starts at{' '}
+            <time dateTime={value.since}>{new Date(value.since).toLocaleString()}</time>.{' '}
+          </>
+        )}
+        Nodes keep only recent events, in memory. For a permanent audit trail, store the{' '}
         <code>admin action</code> log lines or use a webhook.
       </p>
       <ErrorNotice failure={failure} />

@@ -5,6 +5,7 @@ import type {
   BlocksDocument,
   BlockedDocument,
 } from '#server/features/blocks/blocks.ts'
+import { warnIfUnknownEndpoint } from '../api/unknown-endpoint.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { Select } from '../parts/select.tsx'
@@ -51,6 +52,7 @@ export function EndpointBlock({ endpoint, block }: BlockProps): JSX.Element {
   const path = `/endpoints/${encodeURIComponent(endpoint.id)}/block${tenantQuery}`
   const startBlock = async (): Promise<string> => {
     await api.call<BlockedDocument>('POST', path, { for: duration.value })
+    await warnIfUnknownEndpoint(api, endpoint)
     block.refresh()
     return 'Blocked.'
   }

@@ -39,27 +39,39 @@ function Steps({ addresses }: { readonly addresses: AddressesDocument }): JSX.El
   return (
     <ol>
       <li>
-        <p>Start a service, or use an existing one. This one serves the current directory:</p>
-        <Command text="python3 -m http.server 3000" />
+        <p>Start a service, or use an existing one. This one serves an empty directory:</p>
+        {/* Not the current directory, which may hold the keys that the next steps use. */}
+        <Command text='python3 -m http.server 3000 --directory "$(mktemp -d)"' />
       </li>
       <li>
+        {upstream.needs_token && <TokenHint port="upstream" grant="listen" />}
         <p>Start an agent on the same machine:</p>
         <Command text={commands.agentCommand(EXAMPLE_ENDPOINT, 3000)} />
-        {upstream.needs_token && <TokenHint port="upstream" />}
       </li>
       <li>
+        {proxy.needs_token && <TokenHint port="proxy" grant="connect" />}
         <p>Send a request through Piko:</p>
         <Command text={commands.curlCommand(EXAMPLE_ENDPOINT)} />
-        {proxy.needs_token && <TokenHint port="proxy" />}
       </li>
     </ol>
   )
 }
 
-function TokenHint({ port }: { readonly port: string }): JSX.Element {
+function TokenHint({
+  port,
+  grant,
+}: {
+  readonly port: string
+  readonly grant: string
+}): JSX.Element {
+  const flags = `--sub trial --${grant} ${EXAMPLE_ENDPOINT.id} --expires-in 1h`
   return (
-    <p class="label">
-      <code>$TOKEN</code> must be valid for the nodes’ <code>{port}.auth</code> settings.
-    </p>
+    <>
+      <p>
+        Get a token that is valid for <code>{port}.auth</code>. If you used <code>piko init</code>,
+        run this in the directory where you ran it:
+      </p>
+      <Command text={`TOKEN=$(piko token create --key-file piko/signing.pem ${flags})`} />
+    </>
   )
 }

@@ -14,6 +14,8 @@ export interface ChartProps {
   readonly lines: readonly ChartLine[]
   /** The timestamp of each value (RFC 3339). */
   readonly timestamps: readonly string[]
+  /** How many of the first values lack some data. That part of the chart is shaded. */
+  readonly incompleteCount?: number
   readonly format: (value: number) => string
 }
 
@@ -23,7 +25,8 @@ const HEIGHT = 40
  * A line chart, with the latest value shown above it. Hovering shows a
  * tooltip with the values at that time.
  */
-export function Chart({ title, lines, timestamps, format }: ChartProps): JSX.Element {
+export function Chart(props: ChartProps): JSX.Element {
+  const { title, lines, timestamps, incompleteCount = 0, format } = props
   const hoverIndexSignal = useSignal<number | undefined>(undefined)
   const hoverIndex = hoverIndexSignal.value
   const yMax = roundUpAxisMax(
@@ -56,7 +59,7 @@ export function Chart({ title, lines, timestamps, format }: ChartProps): JSX.Ele
           onPointerMove={handlePointerMove}
           onPointerLeave={() => (hoverIndexSignal.value = undefined)}
         >
-          <Plot lines={lines} hoverIndex={hoverIndex} yMax={yMax} />
+          <Plot lines={lines} hoverIndex={hoverIndex} yMax={yMax} shadedWidth={incompleteCount} />
           {hoverIndex !== undefined && (
             <p class={`label pointed ${2 * hoverIndex > lastIndex ? 'left' : 'right'}`}>
               <span>{formatClockTime(timestamps[hoverIndex] ?? '')}</span>
@@ -91,12 +94,14 @@ interface PlotProps extends Pick<ChartProps, 'lines'> {
   readonly hoverIndex: number | undefined
   /** The maximum of the y axis. */
   readonly yMax: number
+  readonly shadedWidth: number
 }
 
-function Plot({ lines, hoverIndex, yMax }: PlotProps): JSX.Element {
+function Plot({ lines, hoverIndex, yMax, shadedWidth }: PlotProps): JSX.Element {
   const width = Math.max(...lines.map(({ values }) => values.length), 2) - 1
   return (
     <svg viewBox={`0 0 ${width} ${HEIGHT}`} preserveAspectRatio="none" aria-hidden="true">
+      {shadedWidth > 0 && <rect width={shadedWidth} height={HEIGHT} />}
       <path
         class="base"
         d={[2, HEIGHT / 2 + 0.5, HEIGHT - 1].map((y) => `M0 ${y}H${width}`).join('')}

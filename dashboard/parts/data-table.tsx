@@ -22,28 +22,30 @@ export function DataTable<Row>(props: DataTableProps<Row>): JSX.Element {
   const { caption, columns, rows, getRowKey } = props
   const getCellClass = ({ isNumber }: Column<Row>) => (isNumber === true ? 'number' : undefined)
   return (
-    <table>
-      <caption class="hidden">{caption}</caption>
-      <thead>
-        <tr>
-          {columns.map((column) => (
-            <th key={column.title} scope="col" class={getCellClass(column)}>
-              {column.header ?? column.title}
-            </th>
-          ))}
-        </tr>
-      </thead>
-      <tbody>
-        {rows.map((row) => (
-          <tr key={getRowKey(row)}>
+    <div class="table-scroller">
+      <table>
+        <caption class="hidden">{caption}</caption>
+        <thead>
+          <tr>
             {columns.map((column) => (
-              <td key={column.title} class={getCellClass(column)} data-title={column.title}>
-                {column.cell(row)}
-              </td>
+              <th key={column.title} scope="col" class={getCellClass(column)}>
+                {column.header ?? column.title}
+              </th>
             ))}
           </tr>
-        ))}
-      </tbody>
-    </table>
+        </thead>
+        <tbody>
+          {rows.map((row) => (
+            <tr key={getRowKey(row)}>
+              {columns.map((column) => (
+                <td key={column.title} class={getCellClass(column)} data-title={column.title}>
+                  {column.cell(row)}
+                </td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
   )
 }

@@ -9,10 +9,13 @@ const POINT_INTERVAL_S = 10
 /** Charts of the request rate, the rates of failures and denials, and latency. */
 export function TrafficCharts({
   points,
+  incompleteUntil,
 }: {
   readonly points: readonly TrafficPointDocument[]
+  readonly incompleteUntil: string | undefined
 }): JSX.Element {
   const timestamps = points.map(({ time }) => time)
+  const incompleteCount = timestamps.filter((time) => time < (incompleteUntil ?? '')).length
   const toRates = (count: (point: TrafficPointDocument) => number): number[] =>
     points.map((point) => count(point) / POINT_INTERVAL_S)
   return (
@@ -20,12 +23,14 @@ export function TrafficCharts({
       <Chart
         title="Requests per second"
         timestamps={timestamps}
+        incompleteCount={incompleteCount}
         format={formatNumber}
         lines={[{ name: 'requests', values: toRates(({ requests }) => requests) }]}
       />
       <Chart
         title="Failed / denied per second"
         timestamps={timestamps}
+        incompleteCount={incompleteCount}
         format={formatNumber}
         lines={[
           {
@@ -43,6 +48,7 @@ export function TrafficCharts({
       <Chart
         title="Latency, p50 / p99"
         timestamps={timestamps}
+        incompleteCount={incompleteCount}
         format={formatLatency}
         lines={[
           { name: 'p50', values: points.map(({ p50_ms: p50 }) => p50) },

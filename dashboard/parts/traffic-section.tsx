@@ -5,6 +5,7 @@ import { formatOutcome, REQUEST_OUTCOMES, shortenReason } from '#server/proxy/re
 import { type DocumentState, useApp, useDocument } from '../app.ts'
 import type { CommandEndpoint } from '#cli/api/client-commands.ts'
 import { useLastValue } from './long-list.tsx'
+import { getIncompleteUntil, MissingHistory } from './missing-history.tsx'
 import { OutcomeLink } from './outcome-link.tsx'
 import { parseOption, Select } from './select.tsx'
 import { capitalize, ErrorNotice, MissingNodes } from './state.tsx'
@@ -53,6 +54,7 @@ export function TrafficSection({
       </header>
       <ErrorNotice failure={failure} />
       <MissingNodes nodes={traffic?.missing_nodes ?? []} />
+      {traffic !== undefined && <MissingHistory traffic={traffic} />}
       {counts !== undefined && (
         <dl class="figures">
           {outcomes.map((outcome) => (
@@ -79,7 +81,9 @@ export function TrafficSection({
           ))}
         </ul>
       )}
-      {traffic !== undefined && <TrafficCharts points={traffic.points} />}
+      {traffic !== undefined && (
+        <TrafficCharts points={traffic.points} incompleteUntil={getIncompleteUntil(traffic)} />
+      )}
     </section>
   )
 }

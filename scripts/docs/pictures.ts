@@ -14,8 +14,8 @@ import { startSampleWebhooks } from './sample-webhooks.ts'
 //
 // Requires Chromium and the Inter font (apt-get install chromium fonts-inter).
 
-/** How long to generate traffic before taking screenshots, so that the charts have data. */
-const TRAFFIC_DURATION_MS = 240_000
+/** How long to generate traffic before taking screenshots, so that it fills the charts. */
+const TRAFFIC_DURATION_MS = 315_000
 
 const VIEWPORT = { width: 1_280, height: 800 }
 

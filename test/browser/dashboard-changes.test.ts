@@ -42,6 +42,9 @@ test('earlier changes, and the requests that they denied, are listed as text', a
     expect(await dashboard.findAccessibilityFaults()).toEqual([])
   }
   await checkPage()
+  const [oldestEvent] = (await node.api.get('listEvents')).events
+  const start = page.getByText('This record starts at').locator('time')
+  expect(await start.getAttribute('datetime')).toBe(oldestEvent.timestamp)
   expect(await page.locator('main').innerText()).toMatch(
     /Local user changed rule closed[^]*endpoint\s+wiki\s+shop[^]*created rule closed/,
   )

@@ -63,9 +63,22 @@ test('the endpoint page can disconnect a tunnel, and block and unblock the endpo
   await page.getByLabel('Duration').selectOption('a day')
   await page.getByRole('button', { name: 'Block' }).click()
   await page.getByText('in 23 h').waitFor()
+  expect(await page.getByText('has never been seen').count()).toBe(0)
   expect(await status()).toBe(403)
   await page.getByRole('button', { name: 'Unblock' }).click()
   await expect.poll(status).toBe(200)
+})
+
+test.each([
+  ['ordrs', 'check its ID and tenant'],
+  ['shop-*', 'patterns are not supported here'],
+])('a block of %s, which matches no endpoint, shows a warning', async (id, advice) => {
+  const { admin } = (await startServer()).addresses
+  const { page } = await openDashboard(`http://127.0.0.1:${admin.port}/ui/#/endpoints/${id}`)
+  await page.getByRole('button', { name: 'Block' }).click()
+  await page.getByRole('button', { name: 'Block' }).click()
+  const warning = page.getByRole('alert').getByText('has never been seen')
+  expect(await warning.innerText()).toContain(`endpoint "${id}" has never been seen; ${advice}`)
 })
 
 test.each([false, true])(

@@ -1,3 +1,4 @@
+import { resolve } from 'node:path'
 import { expect, test } from 'vitest'
 import { ApiClient } from '../support/admin/api-client.ts'
 import { whyNoChromium } from '../support/pages/browser.ts'
@@ -8,6 +9,7 @@ import { freePorts } from '../../benchmarks/free-ports.ts'
 import { send } from '../support/http/http-client.ts'
 import { HttpService } from '../support/http/http-service.ts'
 import { ENDPOINT, startAgent, startServer } from '../support/piko/piko.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 import { startPrefixProxy } from '../support/http/prefix-proxy.ts'
 import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
@@ -84,6 +86,52 @@ test('the card of a killed node shows it as unreachable without a page reload', 
   second.program.child.kill('SIGKILL')
   await card.getByText('Unreachable').waitFor({ timeout: 15_000 })
   expect(await card.getAttribute('data-status')).toBe('unreachable')
+})
+
+test('the charts of every node say that the history of a killed node is missing', async () => {
+  const first = await startNodeProcess('n1')
+  const join = `--cluster.join=127.0.0.1:${first.gossip.port}`
+  const second = await startNodeProcess('n2', [join])
+  const service = await HttpService.start((_request, response) => void response.end())
+  await startAgent(first.upstream, service)
+  const { page } = await openDashboard(dashboardOf(first.admin))
+  const notice = page.getByText('The history of n2 is missing')
+  await page.getByText('History starts at').waitFor()
+  expect(await notice.count()).toBe(0)
+  second.program.child.kill('SIGKILL')
+  await notice.waitFor({ timeout: 20_000 })
+  const replacement = await startNodeProcess('n3', [join])
+  const other = await openDashboard(dashboardOf(replacement.admin))
+  await other.page.getByText('The history of n2 is missing').waitFor()
+  expect(await other.page.locator('.plot rect').count()).toBe(3)
+})
+
+test('the token commands for signing in and getting started work after piko init', async () => {
+  const directory = makeStateDir()
+  const piko = `"${process.execPath}" ${resolve(BUNDLE)}`
+  const run = async (command: string) => {
+    const line = `cd ${directory} && ${command.replace('piko token', `${piko} token`)}`
+    return (await new RunningProgram([], {}, ['sh', '-c', line]).ended).stdout.trim()
+  }
+  await run(`${piko} init --domain piko.example.com --email ops@example.com`)
+  const node = await startServer([
+    `--admin.auth.ecdsa-public-key-file=${directory}/piko/admin-public.pem`,
+    `--upstream.auth.ecdsa-public-key-file=${directory}/piko/public.pem`,
+    `--proxy.auth.ecdsa-public-key-file=${directory}/piko/public.pem`,
+  ])
+  const { page } = await openDashboard(dashboardOf(node.addresses.admin))
+  const commands = page.locator('.command code', { hasText: 'token create' })
+  await page.getByText('piko/admin.token').waitFor()
+  await page.getByLabel('Token').fill(await run(await commands.innerText()))
+  await page.getByLabel('Token').press('Enter')
+  await commands.nth(1).waitFor()
+  const [agentToken, clientToken] = await Promise.all(
+    (await commands.allTextContents()).map(async (command) => run(`${command}; echo $TOKEN`)),
+  )
+  const service = await HttpService.start((_request, response) => void response.end())
+  await startAgent(node.addresses.upstream, service, { flags: [`--connect.token=${agentToken}`] })
+  const headers = { 'x-piko-endpoint': ENDPOINT, authorization: `Bearer ${clientToken}` }
+  expect((await send(node.addresses.proxy, { headers })).status).toBe(200)
 })
 
 test('no request fails when a node under load is drained from the dashboard', async () => {
@@ -205,3 +253,23 @@ test('the dashboard is read-only on an unauthenticated admin port that is not bo
   await page.getByText('Active', { exact: true }).waitFor()
   expect(await page.locator('main button').count()).toBe(0)
 })
+
+test.each([760, 1_280])(
+  'a long value does not split the words of other columns at %i px',
+  async (width) => {
+    const node = await startServer(['--cluster.node-id=production1'])
+    const headers = { 'x-piko-endpoint': 'e'.repeat(200) }
+    await send(node.addresses.proxy, { path: `/${'long/'.repeat(200)}`, headers })
+    const { page } = await openDashboard(`${dashboardOf(node.addresses.admin)}#/requests`)
+    await page.setViewportSize({ width, height: 800 })
+    const lineCounts = await page.locator('td[data-title=Time]').evaluate((time) =>
+      [time, time.parentElement.lastElementChild].map((cell) => {
+        const range = cell.ownerDocument.createRange()
+        range.selectNodeContents(cell)
+        return range.getClientRects().length
+      }),
+    )
+    expect(lineCounts).toEqual([1, 1])
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(width)
+  },
+)

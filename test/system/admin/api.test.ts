@@ -126,7 +126,7 @@ test('every API operation responds as the OpenAPI document specifies, across a t
   const events = api.events('followEvents', { query: { ...search, last: '1' } })
   const { value: online } = await events.next()
   expect(online).toMatchObject({ type: 'endpoint.online', subject: ENDPOINT, node_id: 'n1' })
-  expect(await api.get('listEvents', { query: search })).toEqual({ events: [online] })
+  expect(await api.get('listEvents', { query: search })).toMatchObject({ events: [online] })
   await events.return()
 
   const shop = { params: { id: 'shop' } }

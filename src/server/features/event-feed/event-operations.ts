@@ -63,6 +63,8 @@ export interface EventFeedContext {
   readonly view: {
     /** Returns the most recent matching events, oldest first. */
     recent(search: EventSearch, limit: number): readonly EventDocument[]
+    /** The time of the oldest event that the node keeps, or undefined if it has none. */
+    readonly since: string | undefined
     /** Streams matching events to the client until the stream closes. */
     follow(
       search: EventSearch,
@@ -121,9 +123,13 @@ const listEvents = operation({
   },
   response: object('Events', 'A list of events, oldest first.', {
     events: list('The events.', event),
+    since: optional(
+      time('The time of the oldest event that the node keeps, of any type. Older nodes omit it.'),
+    ),
   }),
   respond: ({ view }: EventFeedContext, { query: { limit, ...search } }) => ({
     events: view.recent(search, limit),
+    since: view.since,
   }),
 })
 

@@ -18,6 +18,11 @@ export class EventView {
     this.isOfEarlierTenant = isOfEarlierTenant
   }
 
+  get since(): string | undefined {
+    const [oldestEvent] = this.log.all()
+    return oldestEvent && toEventDocument(oldestEvent).timestamp
+  }
+
   recent(search: EventSearch, limit: number): readonly EventDocument[] {
     const events = this.log.all().filter((event) => this.matches(event, search))
     return events.slice(Math.max(0, events.length - limit)).map(toEventDocument)

@@ -117,6 +117,19 @@ const trafficSchema = object('Traffic', 'The traffic in the requested window, on
       'counting `refused`. Empty when filtering by endpoint.',
     failingEndpointSchema,
   ),
+  history_since: optional(
+    time('When the oldest running node started, if in the window. Earlier traffic is unknown.'),
+  ),
+  missing_history: optional(
+    list(
+      'Nodes that stopped, restarted or became unreachable during the window, oldest first. ' +
+        'Their earlier traffic is not counted. Older nodes omit this list.',
+      object('MissingHistory', 'A node whose earlier traffic is missing.', {
+        node_id: text('The node ID.'),
+        until: time('When the other nodes noticed that the node was gone.'),
+      }),
+    ),
+  ),
   missing_nodes: list('Nodes that did not respond. Their traffic is missing.', missingNodeSchema),
 })
 

@@ -13,11 +13,15 @@ import {
   type TrafficSearch,
   type TrafficReader,
   TRAFFIC_OPERATIONS,
+  WINDOW_MINUTES_MAX,
 } from './traffic-operations.ts'
 import { toRouteKey, splitRouteKey } from '../../base/tenants/route-key.ts'
 import { gather, reachableIds } from '../../cluster/rpc/gather.ts'
 import { OWNER_CAUSES } from '../../proxy/request-outcome.ts'
+import type { NodeOrder } from '../../cluster/rpc/node-order.ts'
+import { formatTimestamp } from '../../admin/api/schema.ts'
 import { type HealthReport, mergeHealthReports, toHealthDocument } from './health-report.ts'
+import { type EndedRun, HistoryGaps, mergeEndedRuns, type NodeRun } from './history-gaps.ts'
 import { listReasons, type ReasonReport } from './outcome-reasons.ts'
 import {
   sumErrors,
@@ -75,6 +79,13 @@ const REASONS_CALL = defineCall<WindowQuery, readonly ReasonReport[]>({
   merge: (results) => results.flat(),
 })
 
+/** RPC that fetches the runs that a node saw end, which a younger node cannot know. */
+const ENDED_RUNS_CALL = defineCall<null, readonly EndedRun[]>({
+  name: 'ended-runs',
+  parse: parseNoBody,
+  merge: 'primary',
+})
+
 const FAILING_ENDPOINTS_MAX = 20
 const ENDPOINTS_MAX = 1_000
 
@@ -113,14 +124,20 @@ export class TrafficView implements TrafficReader {
       REASONS_CALL,
       ({ routeKey, firstStep }) => this.watcher.getHistory(routeKey)?.getReasons(firstStep) ?? [],
     ),
+    createCallHandler(ENDED_RUNS_CALL, () => this.updateGaps()),
   ]
   readonly watcher: TrafficRecorder
   private readonly options: TrafficViewOptions
+  /** Undefined in a worker process, which does not take part in gossip. */
+  private readonly nodeOrder: NodeOrder | undefined
+  private readonly gaps = new HistoryGaps(WINDOW_MINUTES_MAX * 60_000 + 2 * STEP_MS)
   private lastSample = { retries: 0, limited: 0 }
   private timer: NodeJS.Timeout | undefined
 
-  constructor(options: TrafficViewOptions) {
+  constructor(options: TrafficViewOptions, nodeOrder?: NodeOrder) {
     this.options = options
+    this.nodeOrder = nodeOrder
+    options.table.watch({ nodeChanged: () => void this.updateGaps() })
     this.watcher = new TrafficRecorder(options.table)
     options.tenants.deleted.watchReuse((tenantId) => this.watcher.forgetTenant(tenantId))
     this.scheduleSample()
@@ -138,12 +155,13 @@ export class TrafficView implements TrafficReader {
     const nodeIds = reachableIds(table, nodeId)
     const routeKey = endpoint === undefined ? null : toRouteKey(tenant, endpoint)
     const { firstStep, lastStep } = getWindow(minutes)
-    const [{ results, missing: missingNodes }, reasons, failingEndpoints, health] =
+    const [{ results, missing: missingNodes }, reasons, failingEndpoints, health, gaps] =
       await Promise.all([
         gather(calls, nodeIds, TRAFFIC_CALL, routeKey),
         gather(calls, nodeIds, REASONS_CALL, { routeKey, firstStep }),
         routeKey === null ? this.fetchFailingEndpoints(nodeIds) : [],
         routeKey === null ? [] : this.fetchHealth(nodeIds, routeKey, canReadPrivate),
+        this.fetchGaps(firstStep * STEP_MS, nodeId),
       ])
     const reports = results.flat().filter(({ step }) => step >= firstStep)
     const finishedReports = reports.filter(({ step }) => step <= lastStep)
@@ -156,6 +174,7 @@ export class TrafficView implements TrafficReader {
       errors: sumErrors(finishedReports),
       statuses: sumStatuses(finishedReports),
       failing: failingEndpoints,
+      ...gaps,
       missing_nodes: missingNodes,
     }
   }
@@ -177,6 +196,34 @@ export class TrafficView implements TrafficReader {
       health: keepAccessible(caller, health),
       missing_nodes: missingNodes,
     }
+  }
+
+  /** Finds the traffic since `firstMs` that no reachable node has. Older releases report none. */
+  private async fetchGaps(
+    firstMs: number,
+    onlyNodeId: string | undefined,
+  ): Promise<Pick<TrafficDocument, 'history_since' | 'missing_history'>> {
+    const { calls, table } = this.options
+    const { results } = await gather(calls, reachableIds(table), ENDED_RUNS_CALL, null)
+    const liveRuns = this.listLiveRuns(onlyNodeId)
+    const sinceMs = Math.min(...liveRuns.map(({ startedMs }) => startedMs))
+    return {
+      ...(liveRuns.length > 0 && sinceMs > firstMs && { history_since: formatTimestamp(sinceMs) }),
+      missing_history: mergeEndedRuns(results.flat(), liveRuns)
+        .filter(({ nodeId, endedMs }) => endedMs > firstMs && (onlyNodeId ?? nodeId) === nodeId)
+        .map(({ nodeId, endedMs }) => ({ node_id: nodeId, until: formatTimestamp(endedMs) })),
+    }
+  }
+
+  private updateGaps(): readonly EndedRun[] {
+    return this.gaps.update(this.listLiveRuns(), Date.now())
+  }
+
+  private listLiveRuns(onlyNodeId?: string): NodeRun[] {
+    return reachableIds(this.options.table, onlyNodeId).flatMap((nodeId) => {
+      const startedMs = this.nodeOrder?.getStartedMs(nodeId)
+      return startedMs === undefined ? [] : { nodeId, startedMs }
+    })
   }
 
   /** Older releases reject this call, which does not make them missing nodes. */
@@ -227,6 +274,7 @@ export class TrafficView implements TrafficReader {
     this.timer = setTimeout(() => {
       this.sampleRetriesAndLimits()
       this.watcher.prune()
+      this.updateGaps()
       this.scheduleSample()
     }, delayMs).unref()
   }
@@ -248,7 +296,7 @@ export class TrafficView implements TrafficReader {
 
 export const traffic = defineFeature({
   operations: TRAFFIC_OPERATIONS,
-  build: (node) => new TrafficView(node),
+  build: (node, primary) => new TrafficView(node, primary?.nodeOrder),
 })
 
 function toEndpointDocument({ routeKey, requests, errors, statuses = {} }: EndpointErrors) {
