@@ -1,6 +1,10 @@
 import { list, section, type ConfigOf } from '#io/config/schema/section.ts'
 import { secret, text } from '#io/config/schema/text-fields.ts'
-import { type HeadRewriteSettings, isHostHeader } from '#io/net/http/head-rewrite.ts'
+import {
+  type HeadRewriteSettings,
+  isHostHeader,
+  normalizeHostHeader,
+} from '#io/net/http/head-rewrite.ts'
 import {
   type HeaderChanges,
   getHeaderNameError,
@@ -51,20 +55,27 @@ function headersSection(messageKind: string) {
   })
 }
 
+const hostHeaderText = text({
+  ifEmpty: 'harmless',
+  basic: true,
+  default: 'preserve',
+  allowed: 'preserve, rewrite, or a host such as app.internal:8080',
+  help:
+    'Host header sent to the service. preserve: keep the client’s Host header. rewrite: ' +
+    'send the service’s address, and rewrite redirects to that address so that they point ' +
+    'to the client’s host. Choose rewrite if the service rejects other hosts. Any other ' +
+    'value is sent as is.',
+  check: (host) => (isHostHeader(host) ? undefined : 'invalid host header'),
+})
+
+const hostHeader: typeof hostHeaderText = {
+  ...hostHeaderText,
+  parse: (input, name) => hostHeaderText.parse(normalizeHostHeader(input), name),
+}
+
 /** HTTP listener settings that rewrite request and response headers. */
 export const rewriteFields = {
-  hostHeader: text({
-    ifEmpty: 'harmless',
-    basic: true,
-    default: 'preserve',
-    allowed: 'preserve, rewrite, or a host such as app.internal:8080',
-    help:
-      'Host header sent to the service. preserve: keep the client’s Host header. rewrite: ' +
-      'send the service’s address, and rewrite redirects to that address so that they point ' +
-      'to the client’s host. Choose rewrite if the service rejects other hosts. Any other ' +
-      'value is sent as is.',
-    check: (host) => (isHostHeader(host) ? undefined : 'invalid host header'),
-  }),
+  hostHeader,
   requestHeaders: headersSection('requests to the service'),
   responseHeaders: headersSection('responses from the service'),
 }

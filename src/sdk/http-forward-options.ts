@@ -1,4 +1,9 @@
-import { HeadRewriter, isHostHeader, formatServiceHost } from '#io/net/http/head-rewrite.ts'
+import {
+  HeadRewriter,
+  isHostHeader,
+  normalizeHostHeader,
+  formatServiceHost,
+} from '#io/net/http/head-rewrite.ts'
 import {
   type HeaderChanges,
   getHeaderNameError,
@@ -63,7 +68,7 @@ export function withHttpOptions(
   const requestHeaders = parseHeaderOptions('requestHeaders', options.requestHeaders)
   const responseHeaders = parseHeaderOptions('responseHeaders', options.responseHeaders)
   const rewrite = HeadRewriter.of(
-    { hostHeader, requestHeaders, responseHeaders },
+    { hostHeader: normalizeHostHeader(hostHeader), requestHeaders, responseHeaders },
     { host, isTls, basePath: '', logger },
   )
   const healthCheck =

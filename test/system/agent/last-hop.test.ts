@@ -120,7 +120,7 @@ describe.each([
       socket.write(`HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n${headers.host}`)
       socket.on('error', () => {}).pipe(socket)
     })
-    const { proxy } = await start(await listening(server, newPath('s')), { hostHeader: 'rewrite' })
+    const { proxy } = await start(await listening(server, newPath('s')), { hostHeader: 'Rewrite' })
     const upgraded = once(server, 'upgrade')
     const client = await dialPort(proxy)
     client.send(`GET / HTTP/1.1\r\n${TO}Connection: Upgrade\r\nUpgrade: echo\r\n\r\n early`)

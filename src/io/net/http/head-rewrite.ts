@@ -32,6 +32,11 @@ export function formatServiceHost(address: SocketAddress, isTls: boolean): strin
   return formatHostPort(address).replace(isTls ? /:443$/ : /:80$/, '')
 }
 
+/** Lowercases the keywords `preserve` and `rewrite`. A host keeps its spelling. */
+export function normalizeHostHeader(text: string): string {
+  return /^(?:preserve|rewrite)$/i.test(text) ? text.toLowerCase() : text
+}
+
 export function isHostHeader(text: string): boolean {
   return text !== '' && isHost(text)
 }
