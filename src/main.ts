@@ -36,6 +36,7 @@ async function main(): Promise<number> {
     env,
     print: (text) => streams.print(text),
     warn: (text) => streams.warn(text),
+    useBestEffortOutput: () => streams.useBestEffortOutput(),
     outputClosed: streams.outputClosed,
     colors: { print: shouldUseColor(stdout, env), warn: shouldUseColor(stderr, env) },
     columns: stdout.columns,

@@ -90,6 +90,7 @@ export async function runProgram<Root extends Section, Config extends ProgramCon
     nextTurn().then(async () => nextTurn()),
   ])
   if (earlySignal === undefined) fitHeapToContainer()
+  options.context.useBestEffortOutput?.()
   const config = options.toProgramConfig(options.config)
   const log = openLog(config.log)
   let lock: StateDirLock | undefined

@@ -1,6 +1,11 @@
-import type { Writable } from 'node:stream'
 import { describeError, errorCode } from '#std/errors.ts'
 import { ExitCode } from '#io/command/exit-code.ts'
+import type { FdWriter } from '#io/log/fd-writer.ts'
+import {
+  closeStandardWriters,
+  getStandardWriter,
+  type StandardStream,
+} from '#io/log/standard-writers.ts'
 
 /**
  * Error codes that mean the reader closed the pipe or socket, as `head` does. This is not a
@@ -15,13 +20,14 @@ const READER_CLOSED_CODES: ReadonlySet<unknown> = new Set(['EPIPE', 'ECONNRESET'
 export class StandardStreams {
   /** Resolves when stdout can no longer be written to. */
   readonly outputClosed: Promise<void>
-  private readonly stdout: Writable
-  private readonly stderr: Writable
+  private readonly stdout: StandardStream
+  private readonly stderr: StandardStream
   private stdoutFlushed = Promise.resolve()
   private stderrFlushed = Promise.resolve()
   private stdoutError: Error | undefined
+  private isBestEffort = false
 
-  constructor({ stdout, stderr }: { readonly stdout: Writable; readonly stderr: Writable }) {
+  constructor({ stdout, stderr }: Pick<typeof process, 'stdout' | 'stderr'>) {
     this.stdout = stdout
     this.stderr = stderr
     // Without an error listener, the first stream error would crash the process.
@@ -31,7 +37,14 @@ export class StandardStreams {
     stderr.on('error', () => {})
   }
 
+  /** See `CommandContext.useBestEffortOutput`. */
+  useBestEffortOutput(): void {
+    this.isBestEffort = true
+  }
+
   print(text: string): void {
+    const writer = this.getWriter(this.stdout)
+    if (writer !== undefined) return writer.write(text)
     this.stdoutFlushed = new Promise((resolve) => {
       this.stdout.write(text, (error) => {
         this.stdoutError ??= error ?? undefined
@@ -41,6 +54,8 @@ export class StandardStreams {
   }
 
   warn(text: string): void {
+    const writer = this.getWriter(this.stderr)
+    if (writer !== undefined) return writer.write(text)
     this.stderrFlushed = new Promise((resolve) => {
       this.stderr.write(text, () => resolve())
     })
@@ -48,7 +63,7 @@ export class StandardStreams {
 
   /**
    * Waits for all output to be flushed. Resolves with the exit code, which becomes a failure if
-   * output was lost.
+   * output was lost, unless it was best-effort.
    */
   async finish(code: number): Promise<number> {
     await this.stdoutFlushed
@@ -56,7 +71,13 @@ export class StandardStreams {
     const isOutputLost =
       stdoutError !== undefined && !READER_CLOSED_CODES.has(errorCode(stdoutError))
     if (isOutputLost) this.warn(`piko: failed to write output: ${describeError(stdoutError)}\n`)
-    await this.stderrFlushed
+    await Promise.all([this.stderrFlushed, closeStandardWriters()])
     return isOutputLost && code === ExitCode.ok ? ExitCode.failure : code
+  }
+
+  private getWriter(stream: StandardStream): FdWriter | undefined {
+    // A Windows console decodes raw bytes with its own code page, so it needs Node's stream.
+    const isWindowsConsole = process.platform === 'win32' && stream.isTTY
+    return this.isBestEffort && !isWindowsConsole ? getStandardWriter(stream) : undefined
   }
 }

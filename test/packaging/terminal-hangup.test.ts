@@ -42,6 +42,7 @@ function typeCommand(command, env = {}) {
   return {
     close,
     readPid,
+    type: (text) => terminal.stdin.write(text),
     logs: async (text) => expect.poll(() => readFileSync(join(cwd, 'log'), 'utf8')).toContain(text),
     shows: async (text) => expect.poll(() => screen).toContain(text),
     exits: async () => expect.poll(() => isRunning(readPid())).toBe(false),
@@ -82,6 +83,18 @@ test.each([
   await terminal.exits()
   expect(await getStatus()).toBe(502)
 })
+
+test.each([SHARE, `${AGENT} --workers 2`])(
+  'a paused terminal neither holds up `%s` nor keeps it from exiting',
+  async (command) => {
+    const { terminal, getStatus } = await expose(`${command}; echo "code $?" >log`)
+    await terminal.shows('Forwarding')
+    terminal.type('\u0013')
+    for (let request = 0; request < 10; request++) expect(await getStatus()).toBe(200)
+    process.kill(terminal.readPid(), 'SIGTERM')
+    await terminal.logs('code 0')
+  },
+)
 
 test('an agent stops if the terminal closes only after the shell has received SIGHUP', async () => {
   const { terminal, getStatus } = await expose(AGENT)

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { UNKNOWN_CA } from '#io/net/tls/explain-failure.ts'
 import { AgentScreen } from './agent-screen.ts'
 import { getListenerState } from './listener-state.ts'
@@ -93,12 +93,12 @@ test('keeps the URL in view at each terminal size, and never repeats it in a pip
   let size = {}
   const screen = new AgentScreen({ getSize: () => size, print: (more) => (text += more) })
   screen.update([createState(STATUS)], {})
-  for (let i = 0; i < 50; i++) screen.showRequest(REQUEST)
+  for (let i = 0; i < 50; i++) screen.showRequest({ ...REQUEST, target: `/${i}` })
   expect(text.split(url)).toHaveLength(2)
   for (const rows of [24, 6]) {
     size = { columns: 80, rows }
     for (let i = 0; i < 50; i++) {
-      screen.showRequest(REQUEST)
+      screen.showRequest({ ...REQUEST, target: `/${rows}/${i}` })
       expect(text.split('\n').slice(-rows).join('\n')).toContain(url)
     }
   }
@@ -109,4 +109,38 @@ test.each([
   [`tls localhost:3000: ${UNKNOWN_CA}`, 'untrusted certificate; add --tls.root-cas'],
 ])('words the reason "%s" for the terminal', (reason, note) => {
   expect(render(100, (screen) => screen.showRequest({ ...REQUEST, reason }))).toContain(note)
+})
+
+test('collapses alternating retries into counts, and still shows other requests at once', () => {
+  vi.useFakeTimers({ toFake: ['performance'] })
+  onTestFinished(() => void vi.useRealTimers())
+  const text = render(50, (screen) => {
+    for (let second = 0; second < 60; second++) {
+      screen.update([], {})
+      for (const target of second < 40 ? ['/ping', `/${'a'.repeat(50)}?t=${second}`] : [])
+        screen.showRequest({ ...REQUEST, status: 502, target })
+      if (second === 20 || second === 59) screen.showRequest({ ...REQUEST, target: '/ping' })
+      vi.advanceTimersByTime(1_000)
+    }
+  })
+  const retries = ['502 GET     /ping', `502 GET     /${'a'.repeat(36)}…`]
+  expect(text.trim().split('\n')).toEqual([
+    ...retries,
+    ...retries,
+    ...retries,
+    '200 GET     /ping',
+    '502 GET     /ping  (27 more)',
+    `502 GET     /${'a'.repeat(25)}…  (27 more)`,
+    '502 GET     /ping  (10 more)',
+    `502 GET     /${'a'.repeat(25)}…  (10 more)`,
+    '200 GET     /ping',
+  ])
+})
+
+test('prints the count of repeats before the change of state that follows them', () => {
+  const text = render(80, (screen) => {
+    for (let i = 0; i < 5; i++) screen.showConnection()
+    screen.update([createState({ ...STATUS, certificate: 'pending' })], {})
+  })
+  expect(text).toMatch(/connection opened +\(2 more\)\n.*certificate/)
 })

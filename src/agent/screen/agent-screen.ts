@@ -3,6 +3,7 @@ import { wrapText } from '#io/config/describe/wrap.ts'
 import { escapeControls } from '#std/terminal-text.ts'
 import type { FinishedRequest } from '../http-listener.ts'
 import type { ListenerState, ProblemCode } from './listener-state.ts'
+import { RepeatFilter } from './repeat-filter.ts'
 import { formatRequestLine } from './request-line.ts'
 
 export interface Terminal {
@@ -49,6 +50,7 @@ const RECOVERY_MESSAGES: Readonly<Record<ProblemCode, string>> = {
  *     12:01:02  nothing is listening on localhost:3000 yet
  *     12:01:05  the service is accepting connections
  *     12:01:07  200   14 ms  POST    /hooks/stripe
+ *     12:01:37  404    2 ms  GET     /poll  (27 more)
  */
 export class AgentScreen {
   private readonly terminal: Terminal
@@ -58,6 +60,7 @@ export class AgentScreen {
   private details: ScreenDetails = { inspectorUrl: undefined }
   /** The length of each line since the URL was last printed, including the URL's own line. */
   private lineLengths: number[] = []
+  private readonly repeats = new RepeatFilter()
 
   constructor(terminal: Terminal) {
     this.terminal = terminal
@@ -67,8 +70,9 @@ export class AgentScreen {
     return (this.terminal.getSize?.() ?? this.terminal).columns || Number.POSITIVE_INFINITY
   }
 
-  /** Prints what has changed since the last call. */
+  /** Prints what has changed since the last call, and the counts of repeats that are due. */
   update(states: readonly ListenerState[], details: ScreenDetails): void {
+    this.repeats.printDue(performance.now())
     const headerKey = JSON.stringify([details, states.map((state) => ({ ...state, problems: {} }))])
     if (headerKey !== this.headerKey) this.printHeader(this.formatHeader(states, details))
     for (const { endpointId, service, problems } of states) {
@@ -78,6 +82,7 @@ export class AgentScreen {
       const prefix = states.length > 1 ? `${endpointId}: ` : ''
       for (const code of Object.keys(RECOVERY_MESSAGES) as ProblemCode[]) {
         if (problems[code] === previous?.problems[code]) continue
+        this.flush()
         this.showEvent(prefix + (problems[code] ?? RECOVERY_MESSAGES[code]))
       }
     }
@@ -88,17 +93,33 @@ export class AgentScreen {
   }
 
   showRequest(request: FinishedRequest): void {
-    const { terminal, columns } = this
-    const hasColors = terminal.printColored !== undefined
-    const line = formatRequestLine(request, { time: formatTime(), columns, hasColors })
-    if (terminal.printColored === undefined) terminal.print(`${line}\n`)
-    else terminal.printColored(`${line}\n`)
-    this.trackLine(stripVTControlCharacters(line))
-    this.keepUrlVisible()
+    const { method, target, status, reason } = request
+    // Clients that retry often add a timestamp or a random ID to the query.
+    const resource = status >= 500 ? target.split('?', 1)[0] : target
+    const key = `${status} ${method} ${resource} ${reason}`
+    this.repeats.add(key, (note) => this.printRequest(request, note), performance.now())
   }
 
   showConnection(): void {
-    this.showEvent('connection opened')
+    const print = (note: string): void => {
+      this.showEvent(`connection opened${note}`)
+      this.keepUrlVisible()
+    }
+    this.repeats.add('connection', print, performance.now())
+  }
+
+  /** Prints the counts of all repeats so far. */
+  flush(): void {
+    this.repeats.flush()
+  }
+
+  private printRequest(request: FinishedRequest, suffix: string): void {
+    const { terminal, columns } = this
+    const hasColors = terminal.printColored !== undefined
+    const line = formatRequestLine(request, { time: formatTime(), columns, hasColors, suffix })
+    if (terminal.printColored === undefined) terminal.print(`${line}\n`)
+    else terminal.printColored(`${line}\n`)
+    this.trackLine(stripVTControlCharacters(line))
     this.keepUrlVisible()
   }
 

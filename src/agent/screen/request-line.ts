@@ -7,6 +7,8 @@ interface LineLayout {
   readonly time: string
   readonly columns: number
   readonly hasColors: boolean
+  /** The count of repeats, if any. It replaces the reason, and is never truncated. */
+  readonly suffix: string
 }
 
 /** Narrower terminals get neither the time nor the duration. */
@@ -26,14 +28,15 @@ export function formatRequestLine(request: FinishedRequest, layout: LineLayout):
   const time = isFull ? layout.time : ''
   const duration = isFull ? `  ${formatElapsed(durationMs).padStart(DURATION_WIDTH)}  ` : ' '
   const code = String(status).padStart(3)
-  const width = layout.columns - time.length - code.length - duration.length
-  const note = reason === undefined ? '' : `  ${toLine(formatReason(reason))}`
+  const width = layout.columns - time.length - code.length - duration.length - layout.suffix.length
+  const hasReason = reason !== undefined && layout.suffix === ''
+  const note = hasReason ? `  ${toLine(formatReason(reason))}` : ''
   const text = truncate(
     toLine(`${method.padEnd(METHOD_WIDTH)} ${target}`),
     Math.max(Math.min(REQUEST_WIDTH_MIN, Math.floor(width / 2)), width - note.length),
   )
   const styledCode = layout.hasColors ? colorize(selectColor(status), code) : code
-  return time + styledCode + duration + truncate(text + note, width)
+  return time + styledCode + duration + truncate(text + note, width) + layout.suffix
 }
 
 function formatReason(reason: string): string {

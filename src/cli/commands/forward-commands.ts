@@ -20,7 +20,7 @@ import {
   parseLocalAddress,
   validateProxyAddress,
 } from '#forward/local-address.ts'
-import { type Command, defineCommand } from '#io/command/command.ts'
+import { type Command, type CommandContext, defineCommand } from '#io/command/command.ts'
 import { ExitCode } from '#io/command/exit-code.ts'
 import { IS_UNDER_NOHUP } from '../terminal-hangup.ts'
 import type { ProgramOptions } from '../run-program.ts'
@@ -50,7 +50,8 @@ const forwardConnectCommand = defineCommand({
     checkAddress(addr)
     const { selectForwardLogin, withLogin } = await import('../contexts/forward-context.ts')
     const login = selectForwardLogin(invocation)
-    if (flags.stdio) return runStdio(endpointId, withLogin(config, login), login)
+    if (flags.stdio)
+      return runStdio(invocation.context, endpointId, withLogin(config, login), login)
     // On a terminal, the summary replaces the info log.
     const isQuiet =
       login !== undefined &&
@@ -127,8 +128,8 @@ const forwardStdioCommand = defineCommand({
     'cannot be opened or is aborted.',
   examples: ['piko forward stdio pump-17--ssh', 'piko forward stdio site-a --target 10.0.0.7:22'],
   root: forwardStdioConfig,
-  async run({ config, positionals }) {
-    return runStdio(positionals[0] as string, config)
+  async run({ config, positionals, context }) {
+    return runStdio(context, positionals[0] as string, config)
   },
 })
 
@@ -152,6 +153,7 @@ function checkAddress(addr: string): void {
 }
 
 async function runStdio(
+  context: CommandContext,
   endpointId: string,
   config: ForwardStdioConfig,
   login?: ForwardLogin,
@@ -160,7 +162,9 @@ async function runStdio(
   const { stdin: input, stdout: output } = process
   const signals: NodeJS.Signals[] = ['SIGINT', 'SIGTERM']
   if (!IS_UNDER_NOHUP) signals.push('SIGHUP')
-  const notify = (text: string): void => void process.stderr.write(`piko: ${text}\n`)
+  // This affects only the notices. The connection's data goes to `output` directly.
+  context.useBestEffortOutput?.()
+  const notify = (text: string): void => context.warn(`piko: ${text}\n`)
   await forwardStdio(endpointId, config, { input, output, notify, signals }, login)
   return ExitCode.ok
 }

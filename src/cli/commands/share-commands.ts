@@ -11,13 +11,14 @@ import { parseFlags } from '#io/config/read/flags.ts'
 import { loadValue } from '#io/config/read/load-config.ts'
 import { SecretText } from '#io/config/schema/secret-text.ts'
 import type { HostPort } from '#std/host-port.ts'
-import { type Command, defineCommand } from '#io/command/command.ts'
+import { type Command, type CommandContext, defineCommand } from '#io/command/command.ts'
 import {
   httpShareConfig,
   httpShareFlags,
   tcpShareConfig,
   tcpShareFlags,
 } from '../share/settings.ts'
+import { findShareFlags, formatUrlHint } from '../share/url-hint.ts'
 import { UsageError } from '#io/command/usage.ts'
 
 /** The value that stands for a `--password` without one. No real argument can contain a NUL. */
@@ -121,10 +122,22 @@ function expandBarePassword(argv: readonly string[]): string[] {
   })
 }
 
+/** Warns about a `--url` that looks like a share's URL, or is a bare host name as in ngrok. */
+function warnAboutPublicUrl(argv: readonly string[], context: CommandContext): void {
+  const url = parseFlags(httpCommand.sections, argv).flags.get('connect.url')?.at(-1)
+  if (url?.rawName !== '--url') return
+  const hasScheme = url.text.includes('://')
+  const shareFlags = findShareFlags(hasScheme ? url.text : `https://${url.text}`)
+  if (shareFlags !== undefined || !hasScheme) context.warn(`piko: ${formatUrlHint(shareFlags)}\n`)
+}
+
 export const COMMANDS: readonly Command[] = [
   {
     ...httpCommand,
-    execute: async (argv, context) => httpCommand.execute(expandBarePassword(argv), context),
+    async execute(argv, context) {
+      warnAboutPublicUrl(argv, context)
+      return httpCommand.execute(expandBarePassword(argv), context)
+    },
   },
   tcpCommand,
 ]

@@ -31,6 +31,7 @@ const testClusterCommand = defineCommand({
   async run({ config, context, source }) {
     const canReload = source.files.length > 0
     const stopSignal = waitForStopSignal({ canReload })
+    context.useBestEffortOutput?.()
     const printLine = (line: string): void => context.print(`${line}\n`)
     const cluster = new TestCluster(config, getOwnCommand(), printLine)
     try {

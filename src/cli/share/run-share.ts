@@ -9,6 +9,7 @@ import { watchLoginExpiry } from '../contexts/login-expiry.ts'
 import { ExitCode } from '#io/command/exit-code.ts'
 import { isInteractiveStop, waitForStopSignal } from '../stop-signal.ts'
 import { Share, ShareError, type ShareOptions } from './share.ts'
+import { findShareFlags, formatUrlHint } from './url-hint.ts'
 
 const LOGIN_HELP = `Log in with your company account, or with a token from the node's operator:
   piko login https://piko.example.com
@@ -22,6 +23,7 @@ export async function runShare(
   options: ShareOptions,
 ): Promise<number> {
   const { context } = invocation
+  context.useBestEffortOutput?.()
   const login = getEndpointLogin(invocation)
   if (login !== undefined) watchLoginExpiry(login.read, context)
   const log = openLog(options.config.log)
@@ -37,17 +39,23 @@ export async function runShare(
   } catch (error) {
     if (!(error instanceof PikoError || error instanceof ShareError)) throw error
     if (hasServerCode(error, 'revoked-token')) await login?.discard()
-    const hasUrl =
-      Boolean(context.env['PIKO_URL']) ||
-      invocation.source.valueSources.get('connect.url') !== 'default'
+    const urlSource = invocation.source.valueSources.get('connect.url')
+    const hasUrl = Boolean(context.env['PIKO_URL']) || urlSource !== 'default'
     const message =
       error instanceof PikoError ? explainFailure(error, login, options, hasUrl) : error.message
     context.warn(`${wrapMessage(`piko: ${message}`, context.columns)}\n`)
+    if (urlSource === 'flag' && !share.hasReachedNode && needsUrlHint(error, options))
+      context.warn(`\n${formatUrlHint(undefined)}\n`)
     return ExitCode.failure
   } finally {
     await share.stop({ shouldRefuseNew })
     await log.close()
   }
+}
+
+/** Only a node rejects a token, and a share's URL already got its hint at startup. */
+function needsUrlHint(error: PikoError | ShareError, { config }: ShareOptions): boolean {
+  return error.code !== 'unauthorized' && findShareFlags(config.connect.url) === undefined
 }
 
 /** Wraps a message to the terminal's width. Indented lines are commands, and stay whole. */

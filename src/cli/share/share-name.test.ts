@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { parseServiceAddress } from '#agent/service/service-address.ts'
 import { buildShareName, isShareName } from './share-name.ts'
+import { findShareFlags } from './url-hint.ts'
 
 const build = (addr, { name = '', hasPassword = false } = {}) =>
   buildShareName('public-ann--', { service: parseServiceAddress(addr), name, hasPassword })
@@ -25,4 +26,16 @@ test('long addresses get distinct DNS labels, and a long --name is rejected', ()
   expect(names.map(({ length }) => length)).toEqual([63, 63])
   expect(names[0]).not.toBe(names[1])
   expect(() => build('1', { name: 'a'.repeat(52) })).toThrow('at most 51 characters')
+})
+
+test.each([
+  ['https://Public-Ann-Lee--my-shop.piko.example.com/cart', '--name my-shop'],
+  ['https://private-ann--3000.piko.example.com', '--name 3000 --private'],
+  ['http://local--shop--pw.localhost:8000', '--name shop --password'],
+  ['http://local--pw.localhost:8000', '--name pw'],
+  ['https://public-piko.example.com', undefined],
+  ['https://eu--piko.example.com', undefined],
+  ['https://', undefined],
+])('the URL %s comes from %s', (url, flags) => {
+  expect(findShareFlags(url)).toBe(flags)
 })

@@ -13,7 +13,7 @@ export interface ShareNameOptions {
 const LABEL_LENGTH_MAX = 63
 const HASH_LENGTH = 6
 /** Names never contain `--`, so a share without a password cannot get this suffix. */
-const PASSWORD_SUFFIX = '--pw'
+export const PASSWORD_SUFFIX = '--pw'
 const LOCAL_HOSTS: ReadonlySet<string> = new Set(['localhost', '127.0.0.1', '::1'])
 
 export function isShareName(name: string): boolean {

@@ -67,6 +67,8 @@ const OLD_NODE_ERROR = 'this node does not support sharing; upgrade it, or use "
 
 /** One run of `piko http` or `piko tcp`: claims a name and shows the agent's state. */
 export class Share {
+  /** Whether a Piko node has answered at the configured URL. */
+  hasReachedNode = false
   private readonly options: ShareOptions
   private readonly terminal: ShareEnvironment['terminal']
   private readonly hasLogin: boolean
@@ -132,6 +134,7 @@ export class Share {
 
   async stop(options: StopOptions = {}): Promise<void> {
     await this.agent.shutdown({ ...options, shouldCloseIdle: true })
+    if (this.screen instanceof AgentScreen) this.screen.flush()
   }
 
   abort(): void {
@@ -158,6 +161,7 @@ export class Share {
   private async fetchPrefix(): Promise<string> {
     const { isPrivate } = this.options
     const account = (await this.fetchAccount()) ?? refuse(OLD_NODE_ERROR)
+    this.hasReachedNode = true
     if (!account.authentication) {
       if (!isPrivate) return ANONYMOUS_PREFIX
       const isTcp = this.options.config.listeners[0]?.protocol === 'tcp'

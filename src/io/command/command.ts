@@ -17,6 +17,11 @@ export interface CommandContext {
   print(text: string): void
   /** Writes to standard error. */
   warn(text: string): void
+  /**
+   * Makes `print` and `warn` independent of their reader, for commands that carry traffic. Output
+   * is buffered up to a limit, and beyond that is dropped and counted.
+   */
+  useBestEffortOutput?(): void
   /** Resolves when the reader closes standard output. */
   readonly outputClosed?: Promise<void>
   /** Whether colors may be used on stdout (`print`) and stderr (`warn`). Defaults to no colors. */

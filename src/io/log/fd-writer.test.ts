@@ -39,6 +39,18 @@ test('lines beyond the buffer limit are dropped and counted while the descriptor
   closeSync(fd)
 })
 
+test('each dropped line is counted, and the report fits even if the buffer is full', async () => {
+  const path = join(mkdtempSync(join(tmpdir(), 'piko-log-')), 'log')
+  const fd = openSync(path, 'w')
+  const writer = new FdWriter(fd)
+  writer.onLinesLost = (lines) => writer.write(`lost ${lines}\n`)
+  for (let count = 0; count < 9; count += 1) writer.write('x'.repeat(1_048_576))
+  writer.write('a\nb\n')
+  await writer.close()
+  expect(readFileSync(path, 'utf8').slice(-8)).toBe('xlost 2\n')
+  closeSync(fd)
+})
+
 test('close() waits for a slow reader, but not for a stalled reader', async () => {
   const path = join(mkdtempSync(join(tmpdir(), 'piko-log-')), 'pipe')
   execFileSync('mkfifo', [path])

@@ -12,6 +12,9 @@ const BUFFERED_BYTES_MAX = 8_388_608
 const RETRY_MS = 20
 /** How long `close` waits for a reader that is making no progress. */
 const STALL_TIMEOUT_MS = 10_000
+/** A write is blocked if the event loop has been idle for this long without its result. */
+const BLOCKED_AFTER_MS = 250
+const NEWLINE = 0x0a
 
 /**
  * Writes lines to a file descriptor from the thread pool, one write at a time, so that a stalled
@@ -30,7 +33,10 @@ export class FdWriter {
   /** Called with the number of newly dropped lines once a write succeeds again. */
   onLinesLost: ((lines: number) => void) | undefined
   private reportedLostLines = 0
+  /** True during `onLinesLost`, whose report must not be dropped in turn. */
+  private isReporting = false
   private readonly fd: number
+  private readonly stallTimeoutMs: number
   /** Buffered chunks, oldest first. Only the last one is appended to. */
   private readonly chunks: Chunk[] = []
   /**
@@ -40,21 +46,32 @@ export class FdWriter {
   private spareChunk: Chunk | undefined
   private bufferedBytes = 0
   private isWriteInFlight = false
+  /** The event loop's total idle time when the pending system call began, if there is one. */
+  private idleMsAtWrite: number | undefined
+  /** True from a stall timeout until the next successful write. */
+  private hasStalled = false
   private flushTimer: NodeJS.Timeout | undefined
   /** The stall timeout while `close` is waiting. Every successful write restarts the timer. */
   private stallTimer: NodeJS.Timeout | undefined
   private onIdle: (() => void) | undefined
 
-  constructor(fd: number) {
+  constructor(fd: number, stallTimeoutMs = STALL_TIMEOUT_MS) {
     this.fd = fd
+    this.stallTimeoutMs = stallTimeoutMs
     process.once('exit', this.onExit)
   }
 
-  /** Buffers a line, which must include its line ending. Bytes are copied. */
+  /** Whether a thread is stuck in a write, which happens only if the descriptor is blocking. */
+  get isBlocked(): boolean {
+    if (this.idleMsAtWrite === undefined) return false
+    return performance.nodeTiming.idleTime - this.idleMsAtWrite > BLOCKED_AFTER_MS
+  }
+
+  /** Buffers one or more lines, including their line endings. Bytes are copied. */
   write(line: string | Uint8Array): void {
     const byteLength = typeof line === 'string' ? Buffer.byteLength(line) : line.length
-    if (this.bufferedBytes + byteLength > BUFFERED_BYTES_MAX) {
-      this.lostLines += 1
+    if (this.bufferedBytes + byteLength > BUFFERED_BYTES_MAX && !this.isReporting) {
+      this.lostLines += countLines(typeof line === 'string' ? Buffer.from(line) : line)
       return
     }
     this.getChunkWithSpace(byteLength).append(line)
@@ -66,9 +83,12 @@ export class FdWriter {
   close(): Promise<void> {
     process.off('exit', this.onExit)
     if (!this.isWriteInFlight) this.flushNextChunk()
-    if (!this.isWriteInFlight) return Promise.resolve()
+    if (!this.isWriteInFlight || this.hasStalled) return Promise.resolve()
     return new Promise((resolve) => {
-      this.stallTimer = setTimeout(resolve, STALL_TIMEOUT_MS)
+      this.stallTimer = setTimeout(() => {
+        this.hasStalled = true
+        resolve()
+      }, this.stallTimeoutMs)
       this.onIdle = () => {
         clearTimeout(this.stallTimer)
         this.stallTimer = undefined
@@ -78,6 +98,7 @@ export class FdWriter {
   }
 
   private readonly onExit = (): void => {
+    if (this.isBlocked) return
     try {
       for (const { bytes } of this.chunks) writeSync(this.fd, bytes)
     } catch {
@@ -120,13 +141,18 @@ export class FdWriter {
 
   /** Writes `rest`, the part of the chunk that has not been written yet. */
   private send(chunk: Chunk, rest: Uint8Array): void {
+    this.idleMsAtWrite = performance.nodeTiming.idleTime
     write(this.fd, rest, 0, rest.length, null, (error, bytesWritten) => {
-      if (error === null) this.stallTimer?.refresh()
+      this.idleMsAtWrite = undefined
+      if (error === null) {
+        this.hasStalled = false
+        this.stallTimer?.refresh()
+      }
       if (error === null && bytesWritten === rest.length) this.handleWritten(chunk)
       else if (error === null) this.send(chunk, rest.subarray(bytesWritten))
       else if (errorCode(error) === 'EAGAIN') this.retry(chunk, rest)
       else {
-        this.lostLines += chunk.lineCount
+        this.lostLines += countLines(rest)
         this.flushNextChunk()
       }
     })
@@ -135,7 +161,9 @@ export class FdWriter {
   private handleWritten(chunk: Chunk): void {
     const lines = this.lostLines - this.reportedLostLines
     this.reportedLostLines = this.lostLines
+    this.isReporting = true
     if (lines > 0) this.onLinesLost?.(lines)
+    this.isReporting = false
     chunk.clear()
     if (chunk.freeBytes === BATCH_BYTES) this.spareChunk = chunk
     this.isWriteInFlight = false
@@ -144,17 +172,23 @@ export class FdWriter {
   }
 
   /**
-   * Retries after a delay. The descriptor is non-blocking and its pipe is full, and there is no
-   * drain event to wait for.
+   * Retries after a delay. The descriptor is non-blocking and its pipe is full or its terminal is
+   * paused, and there is no drain event to wait for.
    */
   private retry(chunk: Chunk, rest: Uint8Array): void {
     setTimeout(() => this.send(chunk, rest), RETRY_MS)
   }
 }
 
+function countLines(bytes: Uint8Array): number {
+  let count = 0
+  for (let start = 0; start < bytes.length; count++)
+    start = bytes.indexOf(NEWLINE, start) + 1 || bytes.length
+  return count
+}
+
 /** A batch of lines written in a single call. */
 class Chunk {
-  lineCount = 0
   private readonly buffer: Buffer
   private length = 0
 
@@ -171,12 +205,10 @@ class Chunk {
   }
 
   clear(): void {
-    this.lineCount = 0
     this.length = 0
   }
 
   append(line: string | Uint8Array): void {
-    this.lineCount += 1
     if (typeof line === 'string') {
       this.length += this.buffer.write(line, this.length)
     } else {

@@ -1,9 +1,9 @@
 import { describeError, errorCode } from '#std/errors.ts'
 import { escapeControls } from '#std/terminal-text.ts'
-import { FdWriter } from './fd-writer.ts'
 import { JsonByteWriter, JsonFragment } from './json-bytes.ts'
 import { type LogFields, type Logger, type LogLevel, LOG_LEVELS } from './logger.ts'
 import type { LogConfig } from './settings.ts'
+import { closeStandardWriters, getStandardWriter } from './standard-writers.ts'
 import { shouldUseColor } from './terminal.ts'
 import { TextLogFormatter } from './text-line.ts'
 
@@ -30,8 +30,6 @@ export interface ProcessLog {
   /** Flushes all messages. Await it before the process exits. */
   close(): Promise<void>
 }
-
-const STDERR = 2
 
 const LEVEL_KEY = new JsonFragment('{"level":')
 const TIME_KEY = new JsonFragment(',"ts":')
@@ -76,7 +74,10 @@ export function openLog(
   }
   configure(config)
   const logger = new ProcessLogger(sharedState, '', {})
-  destination.onLinesLost?.((lines) => logger.warn('log lines were lost', { lines }))
+  destination.onLinesLost?.((lines) => {
+    // The loss is reported at every log level.
+    logger[logger.isEnabled('warn') ? 'warn' : 'error']('log lines were lost', { lines })
+  })
   return {
     logger,
     configure,
@@ -86,7 +87,7 @@ export function openLog(
 
 function openStandardError(): LogDestination {
   const { stderr, env } = process
-  const writer = new FdWriter(STDERR)
+  const writer = getStandardWriter(stderr)
   return {
     isTerminal: stderr.isTTY,
     hasColors: shouldUseColor(stderr, env),
@@ -97,7 +98,7 @@ function openStandardError(): LogDestination {
     onLinesLost: (report) => {
       writer.onLinesLost = report
     },
-    close: async () => writer.close(),
+    close: closeStandardWriters,
   }
 }
 

@@ -38,7 +38,8 @@ export class WorkerProcess<Remote extends Api<Remote>, Local extends Api<Local>>
   ) {
     const child = spawn(file, args, {
       env,
-      stdio: ['ignore', 'inherit', 'pipe', 'ipc'],
+      // Inheriting stdout would switch it to blocking mode for this process too.
+      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
       serialization: 'advanced',
     })
     this.child = child

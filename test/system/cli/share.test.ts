@@ -274,12 +274,15 @@ test('an unreachable --url is not blamed on a missing login', async () => {
     .ended
   expect(stderr).toContain(`127.0.0.1:${port}`)
   expect(stderr).not.toContain('logged in')
+  expect(stderr).toContain('use --name')
 })
 
 test.each([
   ['http 1 --basic-auth a:b', '--password'],
   ['http 1 --subdomain a', '--name'],
   ['http 1 --domain=a', '--name'],
+  ['http 1 --url shop.ngrok.app', 'use --name'],
+  ['http 1 --url=public-ann--shop.example.com', '--name shop'],
   ['http 0', 'not a valid address'],
   ['tcp http://localhost:1', 'not a valid address'],
   ['http 1 --name 1--pw', 'invalid name'],
