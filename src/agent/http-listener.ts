@@ -21,7 +21,7 @@ import {
   AbandonedConnectionReaper,
   type TrackedConnection,
 } from '#io/net/socket/abandoned-connections.ts'
-import { SocketDialer } from '#io/net/socket/socket-dialer.ts'
+import { type ServiceDialer, SocketDialer } from '#io/net/socket/socket-dialer.ts'
 import { TlsDialer } from '#io/net/tls/tls-dialer.ts'
 import { isHostLabel, INVALID_HOST_LABEL_WARNING } from '#std/host-label.ts'
 import { RepeatFilter } from '#std/repeat-filter.ts'
@@ -39,6 +39,7 @@ import { ServiceHealth } from './service/service-health.ts'
 import { ServiceHints } from './service/service-hints.ts'
 import { HEAD_BYTES_MAX, ServiceExchange } from './service/service-exchange.ts'
 import { type AgentCollector, ServiceTracer } from './service/service-trace.ts'
+import { WebSocketOriginCheck } from './service/websocket-origin-check.ts'
 import { AgentTunnels, type AgentTunnelsOptions } from './resume/agent-tunnels.ts'
 
 /** Minimum interval between log lines for the same service failure. */
@@ -91,6 +92,7 @@ export class HttpListener implements TunnelGroupHandler {
   readonly tunnels: AgentTunnels
   readonly service: ServiceHealth
   readonly hints: ServiceHints
+  readonly webSocketCheck: WebSocketOriginCheck
   private readonly pool: SocketPool
   private readonly failureReasons: FailureReasons
   private readonly rewrite: HeadRewriter | undefined
@@ -156,6 +158,11 @@ export class HttpListener implements TunnelGroupHandler {
     this.healthCheck = createHealthCheck(options, this.rewrite)
     this.service = new ServiceHealth({ ...connectionOptions, check: this.healthCheck })
     this.hints = new ServiceHints(service, options.rewrite)
+    this.webSocketCheck = new WebSocketOriginCheck({
+      service,
+      dialer: () => createDialer(options),
+      rewrite: this.rewrite,
+    })
     this.tunnels = new AgentTunnels(tunnel, this)
   }
 
@@ -210,7 +217,7 @@ export class HttpListener implements TunnelGroupHandler {
     const startedMs = performance.now()
     const recording = this.startRecording(stream)
     this.options.counters.recordStarted()
-    const exchange = new ServiceExchange(stream, {
+    const exchange: ServiceExchange = new ServiceExchange(stream, {
       pool: this.pool,
       http2: this.http2,
       supportsHalfClose,
@@ -221,7 +228,8 @@ export class HttpListener implements TunnelGroupHandler {
       rewrite: this.rewrite,
       passwordGuard: this.passwordGuard,
       healthCheck: this.healthCheck,
-      onFailure: (failure) => this.onServiceFailure(failure),
+      onFailure: (failure) => this.onServiceFailure(failure, exchange),
+      onUpgraded: (request) => this.webSocketCheck.recordUpgrade(request),
       tracer: this.tracer,
       connections: this.upgradedConnections,
       capture: recording?.capture,
@@ -250,12 +258,15 @@ export class HttpListener implements TunnelGroupHandler {
   }
 
   /** Logs each failure reason at most once a minute, since every request may fail the same way. */
-  private onServiceFailure({ cause, reason }: ServiceFailure): void {
+  private onServiceFailure({ cause, reason }: ServiceFailure, { request }: ServiceExchange): void {
     // The health check has already logged this failure.
     if (reason === this.healthCheck?.failure) return
     const isUnreachable = cause === 'service_unreachable'
     if (isUnreachable) this.service.markDown()
-    else if (cause === 'service_failed') this.hints.recordFailure()
+    else if (cause === 'service_failed') {
+      this.hints.recordFailure()
+      if (request !== undefined) this.webSocketCheck.recordFailure(request)
+    }
     if (!this.loggedFailures.isNew(reason, performance.now())) return
     const { endpointId, logger } = this.options.tunnel
     const message = isUnreachable ? 'service unreachable' : 'service failed'
@@ -293,13 +304,11 @@ export class HttpListener implements TunnelGroupHandler {
   /** Handles a response that came from the service, rather than one the agent generated. */
   private onServiceResponse({ request, response: { status, headers } }: ServiceExchange): void {
     this.service.markUp()
-    if (request !== undefined) this.hints.recordResponse(request, status, headers)
+    if (request === undefined) return
+    this.hints.recordResponse(request, status, headers)
+    this.webSocketCheck.recordResponse(request, status)
     if (status < 400) this.isHostRejected = false
-    if (
-      request === undefined ||
-      this.hostRejectionDetector?.shouldWarn(status, request.headers) !== true
-    )
-      return
+    if (this.hostRejectionDetector?.shouldWarn(status, request.headers) !== true) return
     const { endpointId, logger } = this.options.tunnel
     const host = headerValue(request.headers, 'host')
     this.isHostRejected = true
@@ -323,6 +332,13 @@ export class HttpListener implements TunnelGroupHandler {
   }
 }
 
+function createDialer({
+  service,
+  serviceTls,
+}: Pick<HttpListenerOptions, 'service' | 'serviceTls'>): ServiceDialer {
+  return service.tls ? new TlsDialer(serviceTls()) : new SocketDialer()
+}
+
 function usesH2c(service: ServiceAddress, http2: HttpListenerOptions['http2']): boolean {
   return !service.tls && (http2 === 'on' || (http2 === 'auto' && service.h2c))
 }
@@ -338,7 +354,7 @@ function createHealthCheck(
   const headers = ['Host', formatServiceHost(service, service.tls)]
   return new HealthCheck({
     address: service,
-    dialer: () => (service.tls ? new TlsDialer(serviceTls()) : new SocketDialer()),
+    dialer: () => createDialer({ service, serviceTls }),
     probe: usesH2c(service, http2) ? probeHttp2 : undefined,
     target: `${service.basePath}${healthPath}`,
     headers: () => rewrite?.request('GET', headers) ?? headers,

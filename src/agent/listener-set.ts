@@ -10,6 +10,7 @@ import type { AllowlistSettings } from './network/network-gate.ts'
 import type { AgentTunnels } from './resume/agent-tunnels.ts'
 import type { ServiceHealth } from './service/service-health.ts'
 import type { ServiceHints } from './service/service-hints.ts'
+import type { WebSocketOriginCheck } from './service/websocket-origin-check.ts'
 import type { ListenerConfig } from './settings.ts'
 
 /** Timers can fire slightly early. */
@@ -42,6 +43,8 @@ export interface AgentListener {
   readonly isHostRejected?: boolean
   /** HTTP listeners only. */
   readonly hints?: ServiceHints
+  /** HTTP listeners only. */
+  readonly webSocketCheck?: WebSocketOriginCheck
   start(): void
   /** Network listeners only: applies a new allowlist immediately, including to open connections. */
   setAllowlist?(allowlistSettings: AllowlistSettings): void
@@ -57,7 +60,10 @@ export interface AgentListener {
 export interface ActiveListener {
   readonly endpointId: string
   readonly config: ListenerConfig
-  readonly listener: Pick<AgentListener, 'tunnels' | 'service' | 'isHostRejected' | 'hints'>
+  readonly listener: Pick<
+    AgentListener,
+    'tunnels' | 'service' | 'isHostRejected' | 'hints' | 'webSocketCheck'
+  >
 }
 
 /** Provides a listener's ID, and is notified when the server accepts or rejects the listener. */

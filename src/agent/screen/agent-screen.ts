@@ -36,6 +36,7 @@ const RECOVERY_MESSAGES: Readonly<Record<ProblemCode, string>> = {
   host: 'the service is no longer rejecting the host name',
   scheme: 'the service is accepting plain HTTP',
   origin: 'the service is no longer rejecting the origin',
+  websocket: 'the service is accepting WebSockets',
   duplicate: 'the other listener has disconnected',
 }
 

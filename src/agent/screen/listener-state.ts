@@ -4,6 +4,7 @@ import { explainTlsFailure, isCertificateError, isUnknownCa } from '#io/net/tls/
 import { describeError } from '#std/errors.ts'
 import type { ActiveListener } from '../listener-set.ts'
 import { findEndpointUrl, formatAccessHint, formatServiceAddress } from './access-hint.ts'
+import { describeHints } from './describe-hints.ts'
 import { isLocalNodeDown } from './local-node.ts'
 
 export type ProblemCode =
@@ -13,6 +14,7 @@ export type ProblemCode =
   | 'host'
   | 'scheme'
   | 'origin'
+  | 'websocket'
   | 'duplicate'
 
 /** What the screen shows about one listener. */
@@ -40,9 +42,6 @@ const CERTIFICATE_PROBLEMS: Readonly<Partial<Record<EndpointStatus['certificate'
   pending: 'the certificate is still being issued, so HTTPS requests wait or fail',
   failed: 'the certificate could not be issued; ask the operator of the node',
 }
-
-const HOST_PROBLEM =
-  'the service may be rejecting the public host name; if so, add\n--host-header rewrite'
 
 const LOCAL_NODE_HINT = '\nto start a node for local use, run piko server --dev'
 
@@ -124,23 +123,4 @@ function explainCheckError(error: Error): string {
   return isCertificateError(error)
     ? `${reason}\nto accept it, add --tls.insecure-skip-verify`
     : reason
-}
-
-function describeHints(
-  { config, listener }: ActiveListener,
-  url = 'the public URL',
-): ListenerState['problems'] {
-  const { hints, isHostRejected } = listener
-  if (hints?.expectsTls === true) {
-    const address = formatServiceAddress(config.addr).replace(/^\w+:\/\//, '')
-    return { scheme: `the service expects HTTPS; replace ${config.addr} with https://${address}` }
-  }
-  if (hints?.isOriginRejected === true)
-    return {
-      origin:
-        "the service's CSRF check may be failing, as Origin differs from Host;\n" +
-        `add ${url} to its trusted origins (CSRF_TRUSTED_ORIGINS in Django), ` +
-        'or, if it also checks a CSRF token as Django does, add\n--request-headers.remove Origin',
-    }
-  return isHostRejected === true && hints?.isProbing !== true ? { host: HOST_PROBLEM } : {}
 }

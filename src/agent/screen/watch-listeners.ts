@@ -79,9 +79,10 @@ class ListenerPoller {
   }
 
   poll(): void {
-    const { tunnels, service, hints } = this.active.listener
+    const { tunnels, service, hints, webSocketCheck } = this.active.listener
     hints?.probe()
     const nowMs = performance.now()
+    void webSocketCheck?.probe(nowMs)
     // Frequent probes of a closed port are harmless. Other failures keep the normal check interval.
     const mayProbe = service?.checkError === undefined || isNotListening(service.checkError)
     if (mayProbe && nowMs >= this.nextProbeMs) {

@@ -68,6 +68,8 @@ export interface ServiceExchangeOptions extends Http1CarrierOptions, ReadOptions
   readonly onFailure: (failure: ServiceFailure) => void
   /** Called when the pool's dialer denies the target. This does not count as a service failure. */
   readonly forbidden?: (reason: string) => void
+  /** Called when the service has accepted an upgrade request. */
+  readonly onUpgraded?: (request: RequestHead) => void
   /** Tracks upgraded connections until they close. */
   readonly connections: Pick<AbandonedConnectionReaper<TrackedConnection>, 'add' | 'remove'>
   /** Copies the bodies as they stream through. Set only if the inspector is on. */
@@ -388,6 +390,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     if (rest.length > 0) stream.write(rest)
     const splice = new SocketSplice(stream, service, () => this.finish(), options.supportsHalfClose)
     options.connections.add(splice)
+    options.onUpgraded?.(state.request.head)
     this.setState({ kind: 'spliced', splice })
     this.returnCredit()
     for (const bytes of state.pendingChunks) splice.data(bytes)

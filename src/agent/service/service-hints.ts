@@ -5,6 +5,7 @@ import type { HeadRewriteSettings } from '#io/net/http/head-rewrite.ts'
 import { CHECK_TIMEOUT_MS } from '#io/net/pool/health-check.ts'
 import { SocketDialer } from '#io/net/socket/socket-dialer.ts'
 import type { ServiceAddress } from './service-address.ts'
+import { isSameOrigin } from './websocket-origin-check.ts'
 
 interface RequestHead {
   readonly method: string
@@ -26,6 +27,8 @@ export class ServiceHints {
   expectsTls = false
   /** Whether the service appears to reject its public origin, because Host is rewritten. */
   isOriginRejected = false
+  /** Whether the service has rejected a Host header the way webpack-dev-server does. */
+  isWebpackRejection = false
   /** Whether a TLS probe is under way, so that the cause of a 400 is still unknown. */
   isProbing = false
   private readonly service: ServiceAddress
@@ -53,6 +56,7 @@ export class ServiceHints {
   }
 
   recordResponse(request: RequestHead, status: number, headers: Readonly<RawHeaders>): void {
+    this.isWebpackRejection ||= isWebpackRejection(status, headers)
     if (status === 400) {
       this.isProbeDue ||= PLAINTEXT_400_SERVERS.test(headerValue(headers, 'server') ?? '')
       return
@@ -87,8 +91,15 @@ export class ServiceHints {
   }
 }
 
+/** Recognizes webpack-dev-server's "Invalid Host header" response without reading the body. */
+function isWebpackRejection(status: number, headers: Readonly<RawHeaders>): boolean {
+  return (
+    status === 403 &&
+    headerValue(headers, 'x-powered-by') === 'Express' &&
+    headerValue(headers, 'content-length') === String('Invalid Host header'.length)
+  )
+}
+
 function isSameOriginWrite({ method, headers }: RequestHead): boolean {
-  if (SAFE_METHODS.has(method)) return false
-  const originHost = headerValue(headers, 'origin')?.replace(/^https?:\/\//, '')
-  return originHost !== undefined && originHost === headerValue(headers, 'host')
+  return !SAFE_METHODS.has(method) && isSameOrigin(headers)
 }

@@ -178,6 +178,44 @@ test('piko http explains whitespace in a password file, and a failing CSRF check
   expect(stderr).not.toContain('s3cret')
 })
 
+test('piko http names the remedies for a dev server that rejects its host and origin', async () => {
+  const node = await startServer()
+  const allows = { host: false, origin: false }
+  // Rejects hosts as webpack-dev-server does, and WebSockets as Next.js does.
+  const service = createServer((_request, response) => {
+    response.statusCode = allows.host ? 200 : 403
+    response.setHeader('X-Powered-By', 'Express').end(allows.host ? '' : 'Invalid Host header')
+  })
+  const upgradeHeaders = 'Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n'
+  service.on('upgrade', (request, socket) => {
+    socket.on('error', () => {})
+    if (request.headers.origin !== undefined && !allows.origin) socket.end('Unauthorized')
+    else socket.write(`HTTP/1.1 101 Switching Protocols\r\n${upgradeHeaders}`)
+  })
+  onTestFinished(() => void service.close())
+  await once(service.listen(0, '127.0.0.1'), 'listening')
+  const share = start(`http ${service.address().port} --url ${upstreamUrl(node)}`)
+  const [, url] = await share.line(/^Forwarding {2}(\S+)/)
+  const { host, hostname } = new URL(url)
+  const connect = async () => {
+    const client = await dialPort(node.addresses.proxy)
+    client.send(`GET /hmr HTTP/1.1\r\nHost: ${host}\r\nOrigin: ${url}\r\n${upgradeHeaders}`)
+    await client.head()
+  }
+  expect(await get(node, url)).toBe(403)
+  expect((await share.line(/--allowed-hosts (\S+)/))[1]).toBe(hostname)
+  allows.host = true
+  expect(await get(node, url)).toBe(200)
+  await connect()
+  expect((await share.line(/allowedDevOrigins: \['(.*)'\]/))[1]).toBe(hostname)
+  await connect()
+  allows.origin = true
+  await connect()
+  await share.line(/the service is accepting WebSockets/)
+  const { stdout } = await share.stop('SIGINT')
+  expect(stdout.match(/rejects WebSockets/g)).toHaveLength(1)
+})
+
 test('shares use the login, enforce their access, and discard a revoked login', async () => {
   const env = createHome()
   const [key, publicKey, token] = ['key', 'key.pub', 'token'].map((name) =>
