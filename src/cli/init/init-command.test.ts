@@ -13,7 +13,8 @@ import { join } from 'node:path'
 import { rootCertificates } from 'node:tls'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { parse } from 'yaml'
-import { loadConfig } from '#io/config/read/load-config.ts'
+import { loadArguments, loadConfig } from '#io/config/read/load-config.ts'
+import { getShareQuotas } from '#server/features/acme/ordering/weekly-budget.ts'
 import { exposureWarnings, findPlaintextTokenPorts } from '#server/node/port-exposure.ts'
 import { serverConfig } from '#server/settings.ts'
 import { VERSION } from '#std/version.ts'
@@ -363,6 +364,10 @@ test('piko init says when shares are not isolated', async () => {
 })
 
 test('piko init states the limit on new URLs, unless there is a wildcard certificate', async () => {
-  expect(await init(newDir())).toMatch(/40 a week: up to 20 for shares,\nand 5 for one account/)
+  const { weeklyBudget } = loadArguments(serverConfig, []).config.acme
+  const { sharesQuota, accountQuota } = getShareQuotas(weeklyBudget)
+  expect(await init(newDir())).toContain(
+    `${weeklyBudget} a week: up to ${sharesQuota} for shares,\nand ${accountQuota} for one account`,
+  )
   expect(await init(newDir(), { wildcard: 'true' })).not.toContain('a week')
 })

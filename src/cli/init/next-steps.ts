@@ -1,6 +1,4 @@
 import { join } from 'node:path'
-import { getShareQuotas } from '#server/features/acme/ordering/weekly-budget.ts'
-import { WEEKLY_BUDGET_DEFAULT } from '#server/features/acme/settings.ts'
 import { shellQuote } from '#std/shell-quote.ts'
 import {
   getNameServerAddress,
@@ -109,10 +107,9 @@ function describeShareDomain(config: InitConfig): string {
 
 function describeUrlLimit(config: InitConfig): string {
   if (hasWildcard(config)) return ''
-  const { sharesQuota, accountQuota } = getShareQuotas(WEEKLY_BUDGET_DEFAULT)
   return `
-Each new URL needs a certificate, so Piko allows ${WEEKLY_BUDGET_DEFAULT} a week: up to ${sharesQuota} for shares,
-and ${accountQuota} for one account. Each port, --name, --password and --private takes one.
+Each new URL needs a certificate, so Piko allows 40 a week: up to 20 for shares,
+and 5 for one account. Each port, --name, --password and --private takes one.
 "piko init --wildcard" removes this limit.
 `
 }

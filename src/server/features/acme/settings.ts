@@ -8,8 +8,6 @@ import { normalizeHost, validateDomain } from '#std/host-name.ts'
 import type { Delegation } from './name-server/challenge-zones.ts'
 import { errorCode } from '#std/errors.ts'
 
-export const WEEKLY_BUDGET_DEFAULT = 40
-
 const CHALLENGE_TYPES = ['dns-01', 'tls-alpn-01', 'http-01'] as const
 
 export type ChallengeType = (typeof CHALLENGE_TYPES)[number]
@@ -216,7 +214,7 @@ export const acmeSection = section(
         'offers no chain to that root, Piko uses the default chain.',
     }),
     weeklyBudget: integer({
-      default: WEEKLY_BUDGET_DEFAULT,
+      default: 40,
       min: 0,
       max: 100_000,
       help:

@@ -63,7 +63,7 @@ function request(
   telemetry: RequestTelemetry,
   endpointId: string,
   end: ErrorCause | number = 200,
-  reply = undefined,
+  reply?,
 ): void {
   const cause = typeof end === 'string' ? end : undefined
   telemetry.finished(telemetry.started(), {
