@@ -3,6 +3,9 @@ import type { ReportWithClockOffset, NodeResponse } from './cluster-answers.ts'
 import { PROBLEM_CODES } from '#server/base/problems/problem-list.ts'
 import { runClusterChecks } from './cluster-checks.ts'
 
+const WARNING_CODES =
+  /^(update|roll(out|back))-|-(expiring|stripped|bypassed|risk|shared|only|failed|stalled)$/
+
 const REPORT: ReportWithClockOffset = {
   version: '1.0.0',
   time: '2026-01-01T00:00:00Z',
@@ -94,9 +97,7 @@ test.each([...Object.keys(PROBLEM_CODES), 'of-a-later-release', 'constructor'])(
     ])
     expect(checks.filter(({ status }) => status !== 'ok')).toMatchObject([
       {
-        status: /-(expiring|stripped|bypassed|risk|shared|only|failed|stalled)$/.test(code)
-          ? 'warning'
-          : 'error',
+        status: WARNING_CODES.test(code) ? 'warning' : 'error',
         detail: `n1, n2: bad (${code}, since T1)`,
         advice: 'mend',
       },
