@@ -59,6 +59,8 @@ function keepUpdates(
     ...installed,
     ...updates,
     version: installed?.version ?? getVersionNumber(program),
+    // Other keys reset it. Otherwise it stays, because nothing is downgraded.
+    highest_version: updates.highest_version && installed?.highest_version,
     node_mirror: (listenerChanges === undefined ? updates : installed)?.node_mirror,
   }
 }
