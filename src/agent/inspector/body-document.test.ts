@@ -25,6 +25,13 @@ test.each([
   expect((await show(start, coding))?.notes[0]).toMatch(/^Not decoded: invalid/)
 })
 
+test.each([
+  [10, 'The transfer stopped before the end of the body.'],
+  [70_000, 'Only the first 65536 of 70000 bytes were recorded.'],
+])('an unfinished body of %i bytes has one explanation', async (size, note) => {
+  expect((await show(Buffer.alloc(size, 'x'), '', false)).notes).toEqual([note])
+})
+
 test('a body is truncated above 64 KiB, at a character boundary', async () => {
   expect(await show(Buffer.alloc(65_536, 'x'))).toMatchObject({ truncated: false })
   expect(await show(Buffer.from('€'.repeat(30_000)))).toEqual({

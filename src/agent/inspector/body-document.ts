@@ -35,7 +35,8 @@ export async function toBodyDocument(
   const gaps: string[] = []
   if (body.isTruncated)
     gaps.push(`Only the first ${body.bytes.length} of ${body.byteCount} bytes were recorded.`)
-  if (body.trailers === undefined)
+  // The agent itself stops waiting for a body that it cannot keep.
+  if (body.trailers === undefined && (isPending || !body.isTruncated))
     gaps.push(
       isPending
         ? 'The body is still arriving.'

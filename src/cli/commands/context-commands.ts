@@ -108,7 +108,9 @@ const logoutCommand = definePlainCommand({
   aliases: [['context', 'delete']],
   arguments: '[<context>]',
   summary: 'Delete a context and its saved tokens',
-  description: 'Deletes the current context, or the named one. Its tokens are not revoked.',
+  description:
+    'Deletes the current context, or the named one. Its tokens are not revoked, and running ' +
+    'shares stay online until they reconnect.',
   examples: ['piko logout', 'piko logout staging'],
   flags: NO_FLAGS,
   async run({ positionals, context }) {
