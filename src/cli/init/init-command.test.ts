@@ -14,7 +14,6 @@ import { rootCertificates } from 'node:tls'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { parse } from 'yaml'
 import { loadArguments, loadConfig } from '#io/config/read/load-config.ts'
-import { getShareQuotas } from '#server/features/acme/ordering/weekly-budget.ts'
 import { exposureWarnings, findPlaintextTokenPorts } from '#server/node/port-exposure.ts'
 import { serverConfig } from '#server/settings.ts'
 import { VERSION } from '#std/version.ts'
@@ -365,7 +364,7 @@ test('piko init says when shares are not isolated', async () => {
 
 test('piko init states the limit on new URLs, unless there is a wildcard certificate', async () => {
   const { weeklyBudget } = loadArguments(serverConfig, []).config.acme
-  const { sharesQuota, accountQuota } = getShareQuotas(weeklyBudget)
+  const [sharesQuota, accountQuota] = [weeklyBudget / 2, weeklyBudget / 8]
   expect(await init(newDir())).toContain(
     `${weeklyBudget} a week: up to ${sharesQuota} for shares,\nand ${accountQuota} for one account`,
   )

@@ -22,14 +22,6 @@ const ONE_ACCOUNT_FRACTION = 1 / 4
 /** Stands in for a tenant ID in the usage keys. No tenant ID contains a space. */
 const ALL_ACCOUNTS = 'all accounts'
 
-/** Returns how many new names all accounts together, and one account, may use in a week. */
-export function getShareQuotas(
-  weeklyBudget: number,
-): Record<'sharesQuota' | 'accountQuota', number> {
-  const sharesQuota = Math.floor(weeklyBudget * ALL_ACCOUNTS_FRACTION)
-  return { sharesQuota, accountQuota: Math.ceil(sharesQuota * ONE_ACCOUNT_FRACTION) }
-}
-
 const FIX_HINT = 'set acme.dns to cover all endpoints with one wildcard certificate'
 
 /** Why the first certificate order for a host name is deferred. */
@@ -149,7 +141,8 @@ export class WeeklyBudget {
       }
     }
     if (account !== undefined) {
-      const { sharesQuota, accountQuota } = getShareQuotas(limitPerDomain)
+      const sharesQuota = Math.floor(limitPerDomain * ALL_ACCOUNTS_FRACTION)
+      const accountQuota = Math.ceil(sharesQuota * ONE_ACCOUNT_FRACTION)
       // The narrowest limit comes first, because it is the last to free up.
       const deferral = checkLimit(
         `${domain} ${group} ${account}`,
