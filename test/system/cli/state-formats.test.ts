@@ -12,7 +12,7 @@ import { getSlots } from '#installer/install/installation.ts'
 import { LOCAL_MACHINE } from '#installer/install/machine.ts'
 import { getAgentServiceNames } from '#installer/install/service-names.ts'
 import { listFingerprints, readUpdateSettings } from '#installer/install/update-settings.ts'
-import { buildUpdateStatus, readUpdateState } from '#installer/install/update-state.ts'
+import { readBucket, readUpdateState } from '#installer/install/update-state.ts'
 import { apiConfig } from '#cli/api/settings.ts'
 import { loadCommand, loadConfig } from '#io/config/read/load-config.ts'
 import { section } from '#io/config/schema/section.ts'
@@ -100,7 +100,7 @@ test.each(StoredState.having('host'))(
 
     const passwordFile = settingsFile(password)
     const loadListeners = (yaml) => {
-      const file = settingsFile(String(yaml).replace(/[^"]*\.password-file/, passwordFile))
+      const file = settingsFile(String(yaml).replaceAll(/[^"]*\.password-file/g, passwordFile))
       return loadConfig(agentConfig, { file }).listeners
     }
     const installed = loadListeners(machine.read(/\/etc\/\S+listeners\.yaml/.exec(unit)[0]))
@@ -124,8 +124,13 @@ describe.each(StoredState.having('device'))('a device that $version updated', (s
     const settings = readUpdateSettings(slot, machine)
     expect(settings).toEqual(readJson(join(slot.programDir, 'updates.json')))
     expect(settings.retired_keys).toEqual(listFingerprints({ keys: stored.read('device/old.pub') }))
-    expect(buildUpdateStatus(names, settings, machine)).toEqual({ group, bucket, keys })
-    expect(readUpdateState(names, settings.version, machine)).toEqual({ failure, tries })
+    expect([settings.group, listFingerprints(settings)]).toEqual([group, keys])
+    expect(readBucket(names, machine)).toBe(bucket)
+    expect(readUpdateState(names, settings.version, machine)).toEqual({
+      failure,
+      tries,
+      check_error: status.check_error,
+    })
   })
 
   test('the signature of its update verifies, and names the keys that it now pins', async () => {
