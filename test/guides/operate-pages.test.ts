@@ -53,6 +53,7 @@ const NOT_PASTED = [
   'manage/cli-login-providers.md: {', // the long-running test "cli-login" uses both
   'manage/cli-login-providers.md: {',
   'manage/error-pages.md: <!doctype', // a template
+  'manage/agent-updates.md: piko', // test/systemd takes a release back
   'manage/backup.md: pg_dump', // test/infrastructure restores dumps
   'manage/sizing.md: memory', // formulas
   'manage/sizing.md: relayed',
