@@ -1,13 +1,14 @@
 import { isSelected, type UpdateStatus } from '#core/protocol/updates.ts'
 import { allowsReturnTo } from '#io/release/rollback-statement.ts'
 import { isNewerVersion } from '#io/release/version-order.ts'
+import { DAY_MS } from '#std/duration.ts'
 import type { ReportedDevice, UpdateCohort } from '../../update-reports.ts'
 import { isExpired, type Rollout } from '../update-records.ts'
 import { needsUpdate } from './rollout-progress.ts'
 import type { VersionBuilds } from './version-builds.ts'
 
 /** After this long offline, a device may have been retired, and raises no problem. */
-const RECENT_MS = 24 * 3_600_000
+const RECENT_MS = DAY_MS
 /** One failed check matters only on a device that is waiting for an update or a rollback. */
 const FAILED_CHECKS_MIN = 2
 const LAST_VERSION_WITHOUT_HASH = '0.6.0'
