@@ -1,10 +1,12 @@
-import { escapeTableCell } from './escape-table-cell.ts'
+import { renderTable } from './markdown-table.ts'
+import { type PropertyRow, type SchemaTable, shortenSharedProperties } from './shared-properties.ts'
 import { API_ERROR_CODES } from '#core/protocol/api-error-codes.ts'
 import { API_PREFIX } from '#server/admin/api/api-routes.ts'
 import { acceptsBoundTokens, getAdminScope } from '#server/admin/api/open-api.ts'
 import type { Scope, DescribedOperation } from '#server/admin/api/operation.ts'
 import { OPERATIONS } from '#server/node/features.ts'
-import type { JsonSchema, PropertySchemas } from '#server/admin/api/schema.ts'
+import { type JsonSchema, object, type PropertySchemas } from '#server/admin/api/schema.ts'
+import { WRITE_RESULT_PROPERTIES } from '#server/admin/api/property-schemas.ts'
 
 const SCOPES: Readonly<Record<Scope, string>> = {
   read: 'read',
@@ -12,9 +14,17 @@ const SCOPES: Readonly<Record<Scope, string>> = {
   write: 'write',
 }
 
+/** No operation returns exactly this, but it gives the shared properties a name to link to. */
+const WRITE_RESULT = object(
+  'WriteResult',
+  'The properties that the response to every write of a record has.',
+  WRITE_RESULT_PROPERTIES,
+)
+
 /** Renders the API reference: every operation with its parameters, and every body schema. */
 export function renderApiReference(): string {
   const schemas = new Map<string, JsonSchema>()
+  collectSchemas(WRITE_RESULT.json, schemas)
   for (const { response, body } of OPERATIONS) {
     for (const schema of [body?.json ?? {}, response.json]) collectSchemas(schema, schemas)
   }
@@ -34,7 +44,7 @@ export function renderApiReference(): string {
     '',
     ...renderErrorCodes(),
     ...OPERATIONS.flatMap(renderOperation),
-    ...[...schemas].sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(renderSchema),
+    ...renderSchemas(schemas),
   ].join('\n')
 }
 
@@ -80,29 +90,42 @@ function renderParameters(parameters: PropertySchemas): string[] {
 }
 
 function describeWithDefault({ description = '', default: defaultValue }: JsonSchema): string {
-  return defaultValue === undefined
+  return defaultValue === undefined || defaultValue === ''
     ? description
     : `${description} Default: \`${String(defaultValue)}\`.`
 }
 
-function renderSchema([title, schema]: readonly [string, JsonSchema]): string[] {
-  const rows = [...listPropertyRows(schema, '')]
-  return [
-    `## ${title}`,
-    '',
-    schema.description ?? '',
-    '',
-    ...renderTable(['property', 'type', 'description'], rows),
-    '',
-  ]
+function renderSchemas(schemas: ReadonlyMap<string, JsonSchema>): string[] {
+  const tables = [...schemas].map(([title, schema]) => ({
+    title,
+    description: schema.description ?? '',
+    rows: [...listPropertyRows(schema, '')],
+  }))
+  return shortenSharedProperties(tables)
+    .toSorted((a, b) => (a.title < b.title ? -1 : 1))
+    .flatMap(renderSchema)
+}
+
+function renderSchema({ title, description, rows }: SchemaTable): string[] {
+  const cells = rows.map((row) => [row.name, formatRowType(row), row.description])
+  const table = renderTable(['property', 'type', 'description'], cells)
+  return [`## ${title}`, '', description, '', ...table, '']
+}
+
+function formatRowType({ type, isOptional }: PropertyRow): string {
+  return [type, isOptional ? 'optional' : ''].filter((text) => text !== '').join('; ')
 }
 
 /** Yields a table row per property. Untitled nested objects are flattened into dotted paths. */
-function* listPropertyRows(schema: JsonSchema, prefix: string): Generator<string[]> {
+function* listPropertyRows(schema: JsonSchema, prefix: string): Generator<PropertyRow> {
   const { properties = {}, required = [] } = schema
   for (const [name, property] of Object.entries(properties)) {
-    const suffix = required.includes(name) ? '' : '; optional'
-    yield [`\`${prefix}${name}\``, formatType(property) + suffix, property.description ?? '']
+    yield {
+      name: `\`${prefix}${name}\``,
+      type: formatType(property),
+      isOptional: !required.includes(name),
+      description: property.description ?? '',
+    }
     if (property.title === undefined) yield* listPropertyRows(property, `${prefix}${name}.`)
     const { items } = property
     if (items !== undefined && items.title === undefined) {
@@ -128,9 +151,4 @@ function formatType(schema: JsonSchema): string {
   if (items !== undefined) return `array of ${formatType(items)}`
   if (typeof additionalProperties === 'object') return `map of ${formatType(additionalProperties)}`
   return type
-}
-
-function renderTable(headings: readonly string[], rows: readonly (readonly string[])[]): string[] {
-  const renderRow = (cells: readonly string[]) => `| ${cells.map(escapeTableCell).join(' | ')} |`
-  return [renderRow(headings), renderRow(headings.map(() => '---')), ...rows.map(renderRow)]
 }

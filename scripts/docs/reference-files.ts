@@ -5,7 +5,7 @@ import {
   agentTcpConfig,
 } from '#agent/settings.ts'
 import { jsonSchema } from '#io/config/describe/json-schema.ts'
-import { renderReferencePage } from './reference-page.ts'
+import { SettingsReference } from './reference-page.ts'
 import type { Section } from '#io/config/schema/section.ts'
 import { forwardConfig, forwardTcpConfig } from '#forward/settings.ts'
 import { serverConfig } from '#server/settings.ts'
@@ -134,8 +134,10 @@ function renderProblemReference(): string {
 /** Generates the files in docs/reference, keyed by file name. */
 export function generateReferenceFiles(): ReadonlyMap<string, string> {
   const files = new Map<string, string>()
+  const settings = new SettingsReference()
   for (const { name, title, intro, root, hasSchema } of PAGES) {
-    files.set(`${name}.md`, withIntroduction(renderReferencePage(root, title), intro))
+    const file = `${name}.md`
+    files.set(file, withIntroduction(settings.renderPage(root, title, file), intro))
     if (!hasSchema) continue
     files.set(`${name}.schema.json`, `${JSON.stringify(jsonSchema(root, title), undefined, 2)}\n`)
   }

@@ -1,99 +1,113 @@
-import { escapeTableCell } from './escape-table-cell.ts'
-import {
-  getChildren,
-  type LeafSetting,
-  walkLeaves,
-  type Section,
-} from '#io/config/schema/section.ts'
-import { formatDefaultValue } from '#io/config/describe/value-text.ts'
+import { renderTable } from './markdown-table.ts'
+import { type Block, type Row, splitIntoBlocks } from './setting-blocks.ts'
+import { flagName } from '#io/config/schema/names.ts'
+import type { Section } from '#io/config/schema/section.ts'
 
-/** Renders the Markdown reference page for all settings under `root`. */
-export function renderReferencePage(root: Section, title: string): string {
-  const leaves = [...walkLeaves(root)]
-  const topLevelLeaves = leaves.filter(({ path }) => path.length === 1)
-  const parts = [`# ${title}`, ...renderSection(undefined, undefined, topLevelLeaves)]
-  for (const { name, setting } of getChildren(root)) {
-    if (setting.node !== 'section') continue
-    const children = leaves.filter(({ path }) => path.length > 1 && path[0] === name)
-    parts.push(...renderSection(name, setting.options.help, children))
-  }
-  return `${parts.join('\n\n')}\n`
-}
-
-function renderSection(
-  name: string | undefined,
-  help: string | undefined,
-  leaves: readonly LeafSetting[],
-): string[] {
-  if (leaves.length === 0) return []
-  const heading = name === undefined ? [] : [`## \`${name}\``]
-  return [
-    ...heading,
-    ...(help === undefined ? [] : [help]),
-    renderTable(leaves),
-    ...renderItemSections(leaves),
-  ]
+/** A block whose settings are listed in full, so that its twins can link to it. */
+interface Original {
+  readonly block: Block
+  readonly file: string
 }
 
 /**
- * Renders a subsection for each setting that is a list of objects, with a table of an item's
- * settings.
+ * Renders the reference pages of settings. A block that several sections or commands share, such as
+ * `auth`, is described where it first appears. Its twins link there, and list only what differs.
  */
-function renderItemSections(leaves: readonly LeafSetting[]): string[] {
-  return leaves.flatMap(({ path, setting }) => {
-    if (setting.node !== 'items') return []
-    const children = [...walkLeaves(setting.of, { yamlOnly: true })]
-    const heading = `### An item of \`${path.join('.')}\``
-    return [heading, renderTable(children), ...renderItemSections(children)]
-  })
+export class SettingsReference {
+  private readonly originals: Original[] = []
+
+  /** Renders the Markdown page `file`, with all settings under `root`. */
+  renderPage(root: Section, title: string, file: string): string {
+    const parts = [`# ${title}`]
+    // Maps the name of each twin on this page to the name of its original.
+    const twins = new Map<string, string>()
+    for (const block of splitIntoBlocks(root)) {
+      const original = this.findOriginal(block)
+      if (original === undefined) {
+        this.originals.push({ block, file })
+        parts.push(...renderOriginal(block))
+        continue
+      }
+      twins.set(formatName(block.path), formatName(original.block.path))
+      const isCoveredByParent =
+        twins.get(formatName(block.path.slice(0, -1))) ===
+          formatName(original.block.path.slice(0, -1)) && isSame(block, original.block)
+      if (!isCoveredByParent) parts.push(...renderTwin(block, original, file))
+    }
+    return `${parts.join('\n\n')}\n`
+  }
+
+  /** Finds the original of the same name that has the most of a block's rows, and at least half. */
+  private findOriginal(block: Block): Original | undefined {
+    const countShared = (original: Original) =>
+      block.rows.length - findOwnRows(block, original.block).length
+    return this.originals
+      .filter(({ block: { path } }) => path.length > 0 && path.at(-1) === block.path.at(-1))
+      .filter((it) => 2 * countShared(it) >= Math.max(block.rows.length, it.block.rows.length))
+      .toSorted((a, b) => countShared(b) - countShared(a))[0]
+  }
 }
 
-function renderTable(leaves: readonly LeafSetting[]): string {
-  const rows = leaves.map((leaf) => {
-    const { path, flag, setting } = leaf
-    const defaultValue = formatDefaultValue(setting)
-    return renderRow([
-      inlineCode(path.join('.')),
-      flag === undefined ? '' : inlineCode(`--${flag}`),
-      formatType(setting),
-      defaultValue === undefined ? '' : inlineCode(defaultValue),
-      describeSetting(leaf),
-    ])
-  })
-  return [
-    renderRow(['YAML', 'Flag', 'Type', 'Default', 'Meaning']),
-    renderRow(Array(5).fill('---')),
-    ...rows,
-  ].join('\n')
+/** Returns the rows that `original` lacks or describes differently. Flags always differ. */
+function findOwnRows(block: Block, original: Block): Row[] {
+  const toKey = (row: Row) => JSON.stringify({ ...row, flag: undefined })
+  const originalKeys = new Set(original.rows.map(toKey))
+  return block.rows.filter((row) => !originalKeys.has(toKey(row)))
 }
 
-function formatType(setting: LeafSetting['setting']): string {
-  if (setting.node === 'items') return 'list of sections'
-  if (setting.node === 'list') return `list of ${setting.of.type}`
-  const { choices, type, options } = setting
-  if (options.unit !== undefined) return `${type} (${options.unit})`
-  return choices?.map(inlineCode).join(', ') ?? type
+/** Returns the names of the settings and subsections that only `original` has. */
+function findMissingNames(block: Block, original: Block): string[] {
+  const listNames = ({ rows, subsections }: Block) => [...rows.map((it) => it.name), ...subsections]
+  return listNames(original).filter((name) => !listNames(block).includes(name))
 }
 
-function describeSetting({ setting, reload }: LeafSetting): string {
-  const { help, required, deprecated, variable, ifEmpty, aliases = [] } = setting.options
-  const notes = [
-    ...(required === true ? ['Required.'] : []),
-    ...(ifEmpty === 'deliberate' ? ['Must not be blank.'] : []),
-    ...(ifEmpty === 'refused' && required !== true ? ['Must not be empty.'] : []),
-    ...(variable === undefined ? [] : [`Environment variable: ${inlineCode(variable)}.`]),
-    ...(reload === true ? ['Reloads.'] : []),
-    ...(reload === 'workers' ? ['Reloads with workers.'] : []),
-    ...(deprecated === undefined ? [] : [`Deprecated: ${deprecated}.`]),
-    ...(aliases.length === 0 ? [] : [`Also read as ${aliases.map(inlineCode).join(', ')}.`]),
+function isSame(block: Block, original: Block): boolean {
+  return findOwnRows(block, original).length + findMissingNames(block, original).length === 0
+}
+
+function renderOriginal(block: Block): string[] {
+  const note = block.isList ? ['Each entry of this list has these settings:'] : []
+  return [...renderHeading(block), ...note, ...renderRows(block, block.rows)]
+}
+
+function renderTwin(block: Block, original: Original, file: string): string[] {
+  const name = formatName(original.block.path)
+  const target = `${original.file === file ? '' : original.file}#${name.replaceAll('.', '')}`
+  const subsections = original.block.subsections.length === 0 ? '' : ' and its subsections'
+  const missing = findMissingNames(block, original.block).map(inlineCode).join(', ')
+  const exceptions = missing === '' ? '' : `, except ${missing}`
+  const hasFlags = block.rows.some(({ flag }) => flag !== undefined)
+  const ownRows = findOwnRows(block, original.block)
+  const sentences = [
+    `The settings are those of [${inlineCode(name)}](${target})${subsections}${exceptions}.`,
+    ...(hasFlags ? [`The flags are named ${inlineCode(`--${flagName(block.path)}.*`)}.`] : []),
+    ...(ownRows.length === 0 ? [] : ['These settings are added or differ:']),
   ]
-  return [help, ...notes].join(' ')
+  return [...renderHeading(block), sentences.join(' '), ...renderRows(block, ownRows)]
+}
+
+function renderHeading({ path, help }: Block): string[] {
+  if (path.length === 0) return []
+  const heading = `${path.length === 1 ? '##' : '###'} ${inlineCode(formatName(path))}`
+  return help === undefined ? [heading] : [heading, help]
+}
+
+function renderRows({ path, isList }: Block, rows: readonly Row[]): string[] {
+  if (rows.length === 0) return []
+  const cells = rows.map(({ name, flag, type, defaultValue, meaning }) => [
+    inlineCode(isList ? name : formatName([...path, name])),
+    flag === undefined ? '' : inlineCode(`--${flag}`),
+    type,
+    defaultValue === undefined ? '' : inlineCode(defaultValue),
+    meaning,
+  ])
+  return [renderTable(['YAML', 'Flag', 'Type', 'Default', 'Meaning'], cells).join('\n')]
+}
+
+function formatName(path: readonly string[]): string {
+  return path.join('.')
 }
 
 function inlineCode(text: string): string {
   return `\`${text}\``
-}
-
-function renderRow(cells: readonly string[]): string {
-  return `| ${cells.map(escapeTableCell).join(' | ')} |`
 }

@@ -3,7 +3,7 @@ import { parseDuration } from '#std/duration.ts'
 import { formatFlagHelp } from './read/flag-help.ts'
 import { jsonSchema } from './describe/json-schema.ts'
 import { bytes, duration, flag, integer } from './schema/number-fields.ts'
-import { renderReferencePage } from '../../../scripts/docs/reference-page.ts'
+import { SettingsReference } from '../../../scripts/docs/reference-page.ts'
 import { items, list, section } from './schema/section.ts'
 import { address, choice, secret, text } from './schema/text-fields.ts'
 
@@ -72,24 +72,43 @@ Upstream
 })
 
 test("the settings reference has a table for each section and for each list's item type", () => {
-  const page = renderReferencePage(root, 'Server configuration').replaceAll('`', '')
-  const head = ['| YAML | Flag | Type | Default | Meaning |', '| --- | --- | --- | --- | --- |']
+  const page = new SettingsReference()
+    .renderPage(root, 'Server configuration', 'server.md')
+    .replaceAll('`', '')
+  const head = ['| YAML | Flag | Type | Default | Meaning |', '|---|---|---|---|---|']
   const lines = page.split('\n')
   expect(lines.filter((line) => line.startsWith('#'))).toEqual([
     '# Server configuration',
-    '### An item of tenants',
+    '## tenants',
     '## proxy',
+    '### proxy.access_log',
     '## upstream',
   ])
   expect(lines.slice(2, 6)).toEqual([
     ...head,
-    '| grace_period | --grace-period | duration | 1m | How long a shutdown may take. Required. |',
+    '| grace_period | --grace-period | duration | 1m | How long a shutdown may take. Must not be 0. |',
     '| tenants |  | list of sections |  | Customers that share the server. |',
   ])
   expect(page).toContain('## proxy\n\nPort that clients connect to.\n\n| YAML')
   expect(page).toContain(String.raw`| info, warn | info | Level of log lines \| of requests. |`)
-  expect(page).toContain('| integer (connections) | 100 | More are refused. Also read as conns. |')
+  expect(page).toContain('| id |  | text |  | Name of the tenant. Required. |')
+  expect(page).toContain(
+    '(connections) of at least 1 | 100 | More are refused. Also read as conns.',
+  )
   expect(page).toContain('| text |  | Gone. Deprecated: use window. |')
+})
+
+test('the settings reference describes a shared section once, and lists what differs elsewhere', () => {
+  const keys = { cert: text({ help: 'Certificate.' }), key: text({ help: 'Key.' }) }
+  const proxy = section({ tls: section({ ...keys, acme: flag({ help: 'Use ACME.' }) }) })
+  const reference = new SettingsReference()
+  expect(reference.renderPage(section({ proxy }), 'Server', 'server.md')).toContain('Certificate.')
+
+  const tls = section({ ...keys, name: text({ help: 'Server name.' }) })
+  const page = reference.renderPage(section({ tls }), 'Agent', 'agent.md').replaceAll('`', '')
+  expect(page).toContain('those of [proxy.tls](server.md#proxytls), except acme.')
+  expect(page).toContain('The flags are named --tls.*.')
+  expect(page.match(/^\| tls.*/gm)).toEqual(['| tls.name | --tls.name | text |  | Server name. |'])
 })
 
 test('the generated JSON Schema describes the config file', () => {

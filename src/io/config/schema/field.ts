@@ -88,6 +88,8 @@ export interface FieldKind<Value> {
   readonly type: string
   /** Describes the allowed values in error messages. */
   readonly allowed: string
+  /** A number's limits for the reference, as a suffix such as ` from 1 to 10`. */
+  readonly range?: string
   /** The value of a field that is unset and has no default. */
   readonly empty: Value
   readonly json: JsonSchema

@@ -38,6 +38,7 @@ export function integer(options: NumberOptions): Field<number> {
   const kind: FieldKind<number> = {
     type: 'integer',
     allowed: `a whole number${describeRange(options)}`,
+    range: describeRange(options),
     empty: 0,
     json: { type: 'integer', ...rangeKeywords(options) },
     parse(text, name) {
@@ -57,6 +58,7 @@ export function number(options: NumberOptions): Field<number> {
   const kind: FieldKind<number> = {
     type: 'number',
     allowed: `a number${describeRange(options)}`,
+    range: describeRange(options),
     empty: 0,
     json: { type: 'number', ...rangeKeywords(options) },
     parse(text, name) {
@@ -79,6 +81,7 @@ export function duration(options: DurationOptions): Field<number> {
   const kind: FieldKind<number> = {
     type: 'duration',
     allowed: `a duration${describeRange(options)}, such as 100ms, 30s or 1m30s`,
+    range: describeRange(options),
     empty: 0,
     json: {
       type: 'string',
@@ -104,6 +107,7 @@ export function bytes(options: BytesOptions): Field<number> {
   const kind: FieldKind<number> = {
     type: 'bytes',
     allowed: `a size in bytes${describeRange(options, formatLimit)}, such as 262144, 256KiB or 1MB`,
+    range: describeRange(options, formatLimit),
     empty: 0,
     json: { type: ['integer', 'string'], minimum: min, pattern: '^[0-9_.]+ ?([kKmMgG]?i?[bB])?$' },
     parse(text, name) {
