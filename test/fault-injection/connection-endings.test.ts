@@ -15,7 +15,7 @@ import { makeSigningKey, signToken } from '../support/auth/token-keys.ts'
 import { Wire } from '../support/http/wire.ts'
 
 /*
- * Checks the table in docs/manage/resumable-connections.md, with TLS, tokens and workers. Each row
+ * Checks the endings in docs/manage/resumable-connections.md, with TLS, tokens and workers. A row
  * opens one connection through `piko forward` and one WebSocket, and both are relayed:
  *
  *     client ── forward ── entry node ── owner ── agent ── service

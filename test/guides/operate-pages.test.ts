@@ -47,6 +47,8 @@ const WILDCARD_PAGE = 'manage/wildcard-certificate.md'
 
 /** The other blocks that nothing here pastes or checks, by their first words. */
 const NOT_PASTED = [
+  'deploy/macos-and-windows.md: sudo', // other operating systems
+  'deploy/macos-and-windows.md: schtasks',
   'manage/configure.md: server.yaml:2:3:', // output
   'manage/identity-providers.md: {', // the campaign "keycloak" imports both
   'manage/identity-providers.md: {',

@@ -52,8 +52,7 @@ export function checkSystemd(): void {
   if (!hasSystemd()) {
     throw new Error(
       'this machine does not run systemd. Configure its service manager to run piko with the ' +
-        'same arguments, without "install"; docs/deploy/systemd.md has files for macOS and ' +
-        'Windows',
+        'same arguments, without "install"; see docs/deploy/macos-and-windows.md',
     )
   }
   process.env['PATH'] = [ROOT_PATH, process.env['PATH']].filter(Boolean).join(':')

@@ -10,7 +10,7 @@ import { BUFFER_FRACTION, getContainerMemory } from './container-memory.ts'
 
 const WORKER_COUNT_MAX = 256
 
-/** Memory used by one process under load (docs/manage/sizing.md). */
+/** Typical memory of one process under load. docs/manage/sizing.md plans for the peak. */
 const PROCESS_MEMORY_BYTES = 130_000_000
 
 /** The internal value that represents `auto`. */

@@ -18,7 +18,7 @@ const PASSPHRASE = 'correct horse battery staple'
 const WORDS = ['import', 'export'] as const
 const SIDES = ['node', 'command'] as const
 
-/** The formula of docs/manage/sizing.md for one process. */
+/** Within the formula of docs/manage/sizing.md for one process. */
 const bytesMax = (records: number) => 130e6 + records * 2_500
 
 /** Makes a command report its use of the machine when it ends. */
