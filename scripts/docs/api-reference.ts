@@ -1,5 +1,9 @@
 import { renderTable } from './markdown-table.ts'
-import { type PropertyRow, type SchemaTable, shortenSharedProperties } from './shared-properties.ts'
+import {
+  type PropertyRow,
+  type SchemaTable,
+  shortenRepeatedProperties,
+} from './repeated-properties.ts'
 import { API_ERROR_CODES } from '#core/protocol/api-error-codes.ts'
 import { API_PREFIX } from '#server/admin/api/api-routes.ts'
 import { acceptsBoundTokens, getAdminScope } from '#server/admin/api/open-api.ts'
@@ -101,7 +105,7 @@ function renderSchemas(schemas: ReadonlyMap<string, JsonSchema>): string[] {
     description: schema.description ?? '',
     rows: [...listPropertyRows(schema, '')],
   }))
-  return shortenSharedProperties(tables)
+  return shortenRepeatedProperties(tables)
     .toSorted((a, b) => (a.title < b.title ? -1 : 1))
     .flatMap(renderSchema)
 }

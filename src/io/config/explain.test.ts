@@ -86,7 +86,8 @@ test("the settings reference has a table for each section and for each list's it
   ])
   expect(lines.slice(2, 6)).toEqual([
     ...head,
-    '| grace_period | --grace-period | duration | 1m | How long a shutdown may take. Must not be 0. |',
+    '| grace_period | --grace-period | duration | 1m | ' +
+      'How long a shutdown may take. Must not be 0. |',
     '| tenants |  | list of sections |  | Customers that share the server. |',
   ])
   expect(page).toContain('## proxy\n\nPort that clients connect to.\n\n| YAML')

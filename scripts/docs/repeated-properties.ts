@@ -19,7 +19,7 @@ const SHARED_ROWS_MIN = 3
  * Describes a block of properties that several schemas share only once, in the smallest of them.
  * In the others, the block's rows are replaced by its names and a link.
  */
-export function shortenSharedProperties(tables: readonly SchemaTable[]): SchemaTable[] {
+export function shortenRepeatedProperties(tables: readonly SchemaTable[]): SchemaTable[] {
   const shortened: SchemaTable[] = []
   for (const table of tables.toSorted((a, b) => a.rows.length - b.rows.length)) {
     shortened.push({ ...table, rows: linkToSharedRows(table.rows, shortened) })
