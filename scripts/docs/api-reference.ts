@@ -36,10 +36,9 @@ export function renderApiReference(): string {
     '# API',
     '',
     ...renderTable(
-      ['request', 'description', 'access', 'admin scope', "with a tenant's token"],
+      ['request', 'access', 'admin scope', "with a tenant's token"],
       OPERATIONS.map((operation) => [
         `[${operation.method} ${operation.path}](#${operation.id.toLowerCase()})`,
-        operation.summary,
         SCOPES[operation.scope],
         getAdminScope(operation),
         acceptsBoundTokens(operation) ? 'yes' : 'no',
