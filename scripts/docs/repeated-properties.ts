@@ -31,21 +31,23 @@ function linkToSharedRows(
   rows: readonly PropertyRow[],
   others: readonly SchemaTable[],
 ): PropertyRow[] {
+  // A schema for partial updates has the properties of another schema, but all are optional.
+  const isPartial = rows.every((row) => row.isOptional)
+  const matches = (row: PropertyRow) => (other: PropertyRow) =>
+    isSame(row, other) && (isPartial || row.isOptional === other.isOptional)
   const [largest] = others
     .map(({ title, rows: otherRows }) => ({
       title,
-      shared: rows.filter((row) => row.type !== '' && otherRows.some((it) => isSame(it, row))),
+      shared: rows.filter((row) => row.type !== '' && otherRows.some(matches(row))),
     }))
     .toSorted((a, b) => b.shared.length - a.shared.length)
   if (largest === undefined || largest.shared.length < SHARED_ROWS_MIN) return [...rows]
   const { title, shared } = largest
   const description = `As in [${title}](#${title.toLowerCase()}).`
-  const links = [false, true].flatMap((isOptional) => {
-    const names = shared.filter((row) => row.isOptional === isOptional).map(({ name }) => name)
-    return names.length === 0 ? [] : [{ name: names.join(', '), type: '', isOptional, description }]
-  })
+  const name = shared.map((row) => row.name).join(', ')
+  const isOptional = shared.every((row) => row.isOptional)
   const ownRows = rows.filter((row) => !shared.includes(row))
-  return [...linkToSharedRows(ownRows, others), ...links]
+  return [...linkToSharedRows(ownRows, others), { name, type: '', isOptional, description }]
 }
 
 function isSame(a: PropertyRow, b: PropertyRow): boolean {
