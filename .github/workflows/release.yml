@@ -1,4 +1,4 @@
-# Tests a tag, and builds, signs and publishes its release. See docs/reference/releases.md.
+# Tests a tag, and builds, signs and publishes its release. See CONTRIBUTING.md.
 name: release
 
 on:
