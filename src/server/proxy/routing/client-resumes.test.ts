@@ -52,11 +52,11 @@ test("ClientResumes: a binding covers the service's target, unless an older node
 })
 
 test.each([
-  ['nothing happens', { expiresAtS: 2 }],
-  ['another caller resumes', { resuming: ['eve', '192.0.2.1'], expiresAtS: 2 }],
-  ['the caller resumes from another address', { resuming: ['ann', '192.0.2.2'], expiresAtS: 2 }],
-  ['the caller resumes other connections', { resuming: ['ann', '192.0.2.1'], expiresAtS: 6 }],
-  ['the agent is offline', { isOffline: true, expiresAtS: 7 }],
+  ['nothing happens', { expiresAtS: 10 }],
+  ['another caller resumes', { resuming: ['eve', '192.0.2.1'], expiresAtS: 10 }],
+  ['the caller resumes from another address', { resuming: ['ann', '192.0.2.2'], expiresAtS: 10 }],
+  ['the caller resumes other connections', { resuming: ['ann', '192.0.2.1'], expiresAtS: 14 }],
+  ['the agent is offline', { isOffline: true, expiresAtS: 15 }],
 ])(
   'ClientResumes: the grace period after a key removal, if for 5 s %s',
   async (_, { resuming, isOffline, expiresAtS }) => {
@@ -75,7 +75,7 @@ test.each([
       return { clientAddress, routeKey: 'db', request: { headers: [], grant: { subject } } }
     }
     resumes.onDetached(toCheck('ann', '192.0.2.1'), ATTEMPT)
-    for (; elapsedS < 10; elapsedS++) {
+    for (; elapsedS < 20; elapsedS++) {
       if (isCancelled) break
       if (resuming && elapsedS < 5) resumes.onAuthorized(toCheck(...resuming), { secret: 'other' })
       await vi.advanceTimersByTimeAsync(1_000)

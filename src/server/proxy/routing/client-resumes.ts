@@ -36,9 +36,12 @@ export const RESUME_RATE = { perSecond: 100, burst: 1_000 } as const
 /** Limits each of the tables below. */
 const ENTRIES_MAX = 10_000
 const CANCEL_TIMEOUT_MS = 3_000
-/** How long a client whose key was removed has to show another token. */
-const TOKEN_GRACE_MS = 1_500
-const TOKEN_GRACE_POLL_MS = 250
+/**
+ * How long a client whose key was removed has to resume with another token. Its connection carries
+ * no data meanwhile. The time covers an attempt that times out and its retry, on a busy machine.
+ */
+const RESUME_GRACE_MS = 10_000
+const RESUME_GRACE_POLL_MS = 250
 
 const DISABLED: ResumeRefusal = { refused: 'unavailable', reason: 'stream.resume is off' }
 const RATE_LIMITED: ResumeRefusal = { refused: 'unavailable', reason: 'too many resumes' }
@@ -201,8 +204,8 @@ export class ClientResumes {
   ): Promise<void> {
     const { resumption } = this.options
     const [endpoint, caller] = [resumption.findNetwork(check.routeKey), toCallerKey(check)]
-    for (let sinceMs = performance.now(); performance.now() - sinceMs < TOKEN_GRACE_MS;) {
-      await SYSTEM_TIMERS.wait(TOKEN_GRACE_POLL_MS)
+    for (let sinceMs = performance.now(); performance.now() - sinceMs < RESUME_GRACE_MS;) {
+      await SYSTEM_TIMERS.wait(RESUME_GRACE_POLL_MS)
       if (signal.aborted) return
       sinceMs = resumption.router.isServed(endpoint)
         ? Math.max(sinceMs, this.authorizedAtMs.get(caller) ?? 0)
