@@ -127,6 +127,16 @@ describe('systemd install plan for a server node', () => {
     },
   )
 
+  test.each(['--connect.proxy-url=http://proxy', '--connect.proxy-url-file=/etc/proxy'])(
+    'a reinstall with %s does not need the variables that install.sh copied the flag to',
+    (flag) => {
+      const copies = 'https_proxy="http://proxy"\nhttp_proxy="http://proxy"\n'
+      const files = { [UNIT]: INSTALL_MARKER, '/etc/piko-server.d/environment': copies }
+      expect(planOf('/etc/piko', files, { argv: [flag] }).text).toContain('systemctl enable')
+      expect(() => planOf('/etc/piko', files)).toThrow('installed with https_proxy, http_proxy')
+    },
+  )
+
   test('a hand-written systemd unit is backed up, and the install fails if state_dir differs from the directory that unit used', () => {
     const files = { [UNIT]: '--state-dir ${STATE_DIRECTORY}', '/var/lib/piko/records.json': '' }
     expect(() => planOf('/etc/piko', files)).toThrow('set state_dir to /var/lib/piko')

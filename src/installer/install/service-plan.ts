@@ -277,7 +277,7 @@ function planCommit(
  * service.
  */
 function checkSecretsPreserved(
-  { names, privateFiles, variables, keepsSettings }: Service,
+  { names, argv, privateFiles, variables, keepsSettings }: Service,
   installed: Installation,
   machine: Machine,
 ): void {
@@ -293,8 +293,12 @@ function checkSecretsPreserved(
     )
   const files = machine.list(privateDir).filter((name) => !/^(environment$|listeners\.)/.test(name))
   const environment = String(read('environment') ?? '')
+  // install.sh copies the proxy flag to these variables for its downloads, so they get installed.
+  const hasProxyFlag = argv.some((word) => word.startsWith('--connect.proxy-url'))
+  const supersededVariables = hasProxyFlag ? ['https_proxy', 'http_proxy'] : []
   const lostSecrets = [...files, ...(environment.match(/^\w+(?==")/gm) ?? [])]
     .filter((name) => !privateFiles.has(name) && !variables.has(name) && !/join.key/i.test(name))
+    .filter((name) => !supersededVariables.includes(name))
     .map((name) => (name.includes('-') ? `--${name}` : name))
   if (lostSecrets.length === 0) return
   throw new UsageError(

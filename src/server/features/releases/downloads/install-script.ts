@@ -186,7 +186,7 @@ fi
 
 sum=\${chosen%% *} name=\${chosen##* } ca=$cas
 download "$name" "$url/piko/v1/download/$name?sha256=$sum" "$sum" \\
-  'The nodes may be busy or upgrading: try again.'
+  'The nodes may be busy or upgrading: try again. Behind a proxy, add --connect.proxy-url URL.'
 case $name in
   *.tar.gz) tar -xzOf "$file" piko >"$work/piko" ;;
   *) cp "$file" "$work/$program" ;;
