@@ -31,7 +31,7 @@ import {
 } from './rollback-operations.ts'
 import {
   coversBuild,
-  coversFile,
+  describeUnsignedFiles,
   getSignRemedy,
   SERVED_BUILD_CALL,
   type ServedBuild,
@@ -310,18 +310,4 @@ function describeKeyConflict(
     `the signatures by ${signers.join(', ')} have different --pin-keys, so a device that pins ` +
     'several of the signers may keep an old key; sign each with the same --pin-keys'
   )
-}
-
-function describeUnsignedFiles(
-  manifest: ReleaseManifest,
-  builds: readonly ServedBuild[],
-): string | undefined {
-  const names = builds
-    .flatMap(({ version, files }) => (version === manifest.version ? files : []))
-    // Only Linux has updates.
-    .filter((file) => /_linux_|\.cjs$/.test(file.name) && !coversFile(manifest, file))
-    .map(({ name }) => name)
-  if (names.length === 0) return undefined
-  const nameList = [...new Set(names)].join(', ')
-  return `updates cannot use these served files, which the signature does not cover: ${nameList}`
 }

@@ -83,3 +83,30 @@ export function findOfferError(
   const text = `${node} serves a build of ${version} that differs from the signed one`
   return { state: 'not-served', text, remedy }
 }
+
+/** Returns a warning if some Linux devices find no signed file among those that a node serves. */
+export function describeUnsignedFiles(
+  manifest: ReleaseManifest,
+  builds: readonly ServedBuild[],
+): string | undefined {
+  const names = builds
+    .filter(({ version }) => version === manifest.version)
+    .flatMap(({ files }) => {
+      const signedNames = files.filter((file) => coversFile(manifest, file)).map(toProgramName)
+      return files.filter((file) => !signedNames.includes(toProgramName(file)))
+    })
+    .map(({ name }) => name)
+    // Only Linux has updates.
+    .filter((name) => /_linux_|\.cjs$/.test(name))
+  if (names.length === 0) return undefined
+  const nameList = [...new Set(names)].join(', ')
+  return (
+    `updates cannot use these served files, which the signature does not cover: ${nameList}; ` +
+    "sign the release's directory, and serve it with downloads.dir"
+  )
+}
+
+/** A device can update from an executable or from its archive, so both have the same name here. */
+function toProgramName({ name }: ServedFile): string {
+  return name.replace(/\.tar\.gz$/, '')
+}
