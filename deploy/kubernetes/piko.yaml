@@ -364,7 +364,7 @@ spec:
               path: /ready
               port: admin
               scheme: HTTP
-            failureThreshold: 1
+            failureThreshold: 3
             periodSeconds: 2
             timeoutSeconds: 2
           livenessProbe:

@@ -61,7 +61,7 @@ tls:
 state:
   # -- Give each node a persistent volume for `state_dir`, so that tenants created at run time, blocks, revocations and usage counters survive a full cluster restart.
   enabled: false
-  # -- Volume size.
+  # -- Volume size. Kubernetes refuses to change it later: expand each claim instead.
   size: 100Mi
   # -- Storage class. Empty uses the cluster's default.
   storageClass: ''
@@ -81,10 +81,10 @@ resources:
   limits:
     memory: 512Mi
 
-# -- Readiness probe timing.
+# -- Readiness probe timing. With a threshold of 1, a single slow probe removes a busy node.
 readinessProbe:
   periodSeconds: 2
-  failureThreshold: 1
+  failureThreshold: 3
   timeoutSeconds: 2
 # -- Liveness probe timing.
 livenessProbe:
