@@ -51,7 +51,9 @@ async function installPrevious(shell: KubernetesShell, databaseUrl: string): Pro
 async function failUpgradeAndRollBack(shell: KubernetesShell): Promise<void> {
   const values = shell.read('piko/values.yaml')
   shell.merge('piko/values.yaml', { image: { tag: 'typo' } })
-  await shell.perform(readInstructions(APPLY, 'kubernetes')[0])
+  // The rest of the command would wait for the rollout, which never finishes.
+  const [upgrade] = readInstructions(APPLY, 'kubernetes')[0].command.split(' &&')
+  await shell.perform({ kind: 'run', command: upgrade })
   await expect
     .poll(() => shell.run(`${KUBECTL} get pod piko-2`), SLOWLY)
     .toMatch(/ErrImage|ImagePull/)
