@@ -92,8 +92,8 @@ export function describeUnsignedFiles(
   const names = builds
     .filter(({ version }) => version === manifest.version)
     .flatMap(({ files }) => {
-      const signedNames = files.filter((file) => coversFile(manifest, file)).map(toProgramName)
-      return files.filter((file) => !signedNames.includes(toProgramName(file)))
+      const signed = new Set(files.filter((file) => coversFile(manifest, file)).map(toProgramName))
+      return files.filter((file) => !signed.has(toProgramName(file)))
     })
     .map(({ name }) => name)
     // Only Linux has updates.
