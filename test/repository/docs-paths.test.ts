@@ -47,7 +47,7 @@ test('every file path mentioned in the docs exists', () => {
 
 test('identifiers mentioned in ARCHITECTURE, CONTRIBUTING and the src READMEs exist in the code', () => {
   const code = tracked
-    .filter((path) => path.endsWith('.ts'))
+    .filter((path) => path.endsWith('.ts') || path.startsWith('.github/workflows/'))
     .map((path) => readFileSync(path, 'utf8'))
     .join('\n')
   const words = new Set(code.match(/\w+/g))
