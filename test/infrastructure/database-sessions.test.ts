@@ -1,13 +1,16 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { appendFileSync, renameSync, writeFileSync } from 'node:fs'
+import { appendFileSync, mkdirSync, renameSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
+import { OperatorShell } from '../procedures/operator-shell.ts'
 import { ApiClient } from '../support/admin/api-client.ts'
 import { signToken } from '../support/auth/token-keys.ts'
 import { StallingLink } from '../support/network/stalling-link.ts'
 import { startNodeProcess } from '../support/piko/cluster.ts'
 import { settingsFile } from '../support/piko/piko.ts'
 import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 import { NEW_KEY, OLD_KEY } from '../support/piko/tenant-scene.ts'
 import { eventually } from '../support/runner/eventually.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
@@ -24,8 +27,20 @@ function replaceFile(path: string, text: string): void {
 
 const sign = async (key, sub) => signToken(key, { sub, piko: { tenant_id: 'acme' } })
 
+/** The operator's directory, with the old key in `piko` and the new one in `rotation`. */
+function createOperatorShell(): OperatorShell {
+  const shell = new OperatorShell('vm', makeStateDir())
+  for (const [directory, key] of Object.entries({ piko: OLD_KEY, rotation: NEW_KEY })) {
+    mkdirSync(join(shell.folder, directory))
+    shell.save(`${directory}/public.pem`, key.verifier)
+    shell.save(`${directory}/signing.pem`, key.privateKey.export({ type: 'pkcs8', format: 'pem' }))
+  }
+  return shell
+}
+
 async function beginTransaction(workers: number) {
-  const keyFile = settingsFile(OLD_KEY.verifier)
+  const shell = createOperatorShell()
+  const keyFile = join(shell.folder, 'piko/public.pem')
   const [postgres, node] = await Promise.all([
     startPostgres(),
     startNodeProcess('n1', [
@@ -68,22 +83,26 @@ async function beginTransaction(workers: number) {
     ])
     return postgres.query('select id from orders order by id')
   }
-  return { node, api, keyFile, link, agent, forward, commit }
+  return { node, api, shell, link, agent, forward, commit }
 }
 
-test.each([1, 2])('with %d workers, a transaction survives a key rotation', async (workers) => {
-  const { node, api, keyFile, agent, forward, commit } = await beginTransaction(workers)
-  const countKeys = async () => (await api.get('listKeys')).keys.length
-  const oldKeyCount = await countKeys()
-  appendFileSync(keyFile, NEW_KEY.verifier)
-  await expect.poll(countKeys).toBe(oldKeyCount + 2)
-  replaceFile(agent.tokenFile, await sign(NEW_KEY, 'site'))
-  replaceFile(forward.tokenFile, await sign(NEW_KEY, 'app'))
-  replaceFile(keyFile, NEW_KEY.verifier)
-  await node.program.line(/upstream token renewed/)
-  await forward.program.line(/connection resumed/)
-  expect(await commit()).toEqual([{ id: 1 }, { id: 2 }])
-})
+test.each([1, 2])(
+  "with %d workers, a transaction survives the guide's key rotation",
+  async (workers) => {
+    const { node, api, shell, agent, forward, commit } = await beginTransaction(workers)
+    const countKeys = async () => (await api.get('listKeys')).keys.length
+    const oldKeyCount = await countKeys()
+    appendFileSync(join(shell.folder, 'piko/public.pem'), NEW_KEY.verifier)
+    await expect.poll(countKeys).toBe(oldKeyCount + 2)
+    replaceFile(agent.tokenFile, await sign(NEW_KEY, 'site'))
+    replaceFile(forward.tokenFile, await sign(NEW_KEY, 'app'))
+    await shell.run(`CONFIG=piko PIKO_ADMIN_URL=http://127.0.0.1:${node.admin.port}`)
+    await shell.paste('docs/manage/rotate-keys.md#remove-the-old-signing-key')
+    expect(await commit()).toEqual([{ id: 1 }, { id: 2 }])
+    await node.program.line(/upstream token renewed/)
+    await forward.program.line(/connection resumed/)
+  },
+)
 
 test.each([1, 2])(
   "with %d workers, a transaction survives a silent path at its tenant's quota",
