@@ -56,6 +56,7 @@ test.each([
   ['reports no hash', { build: undefined }, /^cannot-return: it reports neither/],
   ['has no previous program', { previous: undefined }, /^cannot-return: it has no previous/],
   ['ran another build before', { previous: { ...OLD, sha256: 'x' } }, /previous build, 1.0.0/],
+  ['runs another file of the release', { build: OTHER }, /^cannot-return: .* name its build/],
   ['pins another key', { keys: ['other'] }, /^cannot-return: it pins no key/],
   ['failed to return', { rollback_error: 'disk full' }, /^cannot-return: disk full/],
   ['missed the statement', { exp: 1 }, /^cannot-return: .* expired/],

@@ -64,10 +64,8 @@ export function inspectDevices(
       const isUnproven =
         update.on_probation === true ||
         (update.build === undefined ? canReportHash : hash === undefined)
-      const mustReturn =
-        hash === undefined
-          ? builds.isTakenBack
-          : builds.rollbacks.some(({ statement }) => statement.from.includes(hash))
+      // Unless a fixed build has been published, every program of the version counts as bad.
+      const mustReturn = builds.isTakenBack || isNamedByRollback(hash, builds)
       const isUnconfirmed = isTarget && !mustReturn && !builds.hashes.has(hash ?? '')
       const isOtherBuild = isUnconfirmed && hash !== undefined && builds.hasAllHashes
       const isWaiting = mustReturn || (isOutdated && isSelected(update.bucket, rollout.percent))
@@ -94,18 +92,24 @@ export function inspectDevices(
   return { byReason, unknownBuildCount, notReturnedCount }
 }
 
+function isNamedByRollback(hash: string | undefined, { rollbacks }: VersionBuilds): boolean {
+  return rollbacks.some(({ statement }) => statement.from.includes(hash ?? ''))
+}
+
 /** Predicts why a device that runs a bad build of `version` will not return at its next check. */
 function findReturnError(
   { build, previous, keys, rollback_error: reportedError }: UpdateStatus,
   version: string,
-  { rollbacks }: VersionBuilds,
+  builds: VersionBuilds,
 ): string | undefined {
   if (build === undefined) return 'it reports neither its build nor a previous program'
   // If the trial succeeds, the device reports its previous program.
   if (build.version !== version) return undefined
   if (previous === undefined)
     return 'it has no previous program; it was installed by hand, or by an older updater'
-  const trusted = rollbacks.filter(
+  if (!isNamedByRollback(build.sha256, builds))
+    return "the rollback statement does not name its build; pass the release's directory to --from"
+  const trusted = builds.rollbacks.filter(
     ({ keyFingerprint, statement }) =>
       keys.includes(keyFingerprint) && statement.from.includes(build.sha256),
   )
