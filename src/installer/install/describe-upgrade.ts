@@ -8,7 +8,7 @@ import { readAgentInvocation } from './installed-agents.ts'
 import { isListenerFile, LISTENER_CONFIG_FILE, splitAgentArguments } from './listener-files.ts'
 import type { Machine } from './machine.ts'
 import type { ListenerChanges, Service } from './service.ts'
-import { formatVariable, quoteExecArgument } from './unit-file.ts'
+import { formatVariable, listVariableNames, quoteExecArgument } from './unit-file.ts'
 import { describeUpdates, readUpdateSettings, type UpdateSettings } from './update-settings.ts'
 
 const VERSION_TIMEOUT_MS = 20_000
@@ -124,7 +124,7 @@ function compareWords(before: readonly string[], after: readonly string[]): stri
   ]
 }
 
-/** Names the copied files and the variables whose content changes. */
+/** Names the copied files and the variables whose content changes, and the removed variables. */
 function compareSecrets(
   { privateFiles, variables }: Service,
   { privateDir }: Installation,
@@ -142,7 +142,11 @@ function compareSecrets(
       ? read(name) === undefined
       : !environment.includes(`\n${formatVariable(name, value)}`),
   )
-  return [...changedFiles, ...changedVariables].map(
-    ([name]) => `Changed:   ${variables.has(name) ? name : `the content of --${name}`}`,
-  )
+  const removedVariables = listVariableNames(environment).filter((name) => !variables.has(name))
+  return [
+    ...[...changedFiles, ...changedVariables].map(
+      ([name]) => `Changed:   ${variables.has(name) ? name : `the content of --${name}`}`,
+    ),
+    ...removedVariables.map((name) => `Removed:   ${name}`),
+  ]
 }

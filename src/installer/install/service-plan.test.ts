@@ -244,7 +244,7 @@ describe('upgrades', () => {
     const files = {
       [UNIT]: unitOf('/missing/piko server "--a=b c" --workers=1 --key=/etc/piko-server.d/key'),
       '/etc/piko-server.d/key': 'old',
-      '/etc/piko-server.d/environment': 'KEPT="a"\nTOKEN="old"\n',
+      '/etc/piko-server.d/environment': 'KEPT="a"\nTOKEN="old"\nPIKO_JOIN_KEY="b"\n',
     }
     const { summarize } = planOf('/etc/piko', files, {
       argv: ['server', '--a=b c', '--workers=2', '--key=/etc/piko-server.d.a/key'],
@@ -257,6 +257,7 @@ describe('upgrades', () => {
       'Added:     --workers=2',
       'Changed:   the content of --key',
       'Changed:   TOKEN',
+      'Removed:   PIKO_JOIN_KEY',
     ])
   })
 

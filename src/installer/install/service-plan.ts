@@ -31,6 +31,7 @@ import {
   formatVariable,
   generateUnitFile,
   INSTALL_MARKER,
+  listVariableNames,
   PROGRAM_PATH,
   quoteExecArgument,
   TRIAL_TIMEOUT,
@@ -296,7 +297,7 @@ function checkSecretsPreserved(
   // install.sh copies the proxy flag to these variables for its downloads, so they get installed.
   const hasProxyFlag = argv.some((word) => word.startsWith('--connect.proxy-url'))
   const supersededVariables = hasProxyFlag ? ['https_proxy', 'http_proxy'] : []
-  const lostSecrets = [...files, ...(environment.match(/^\w+(?==")/gm) ?? [])]
+  const lostSecrets = [...files, ...listVariableNames(environment)]
     .filter((name) => !privateFiles.has(name) && !variables.has(name) && !/join.key/i.test(name))
     .filter((name) => !supersededVariables.includes(name))
     .map((name) => (name.includes('-') ? `--${name}` : name))

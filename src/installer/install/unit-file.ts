@@ -128,3 +128,8 @@ export function quoteExecArgument(text: string): string {
 export function formatVariable(name: string, value: string): string {
   return `${name}="${value.replaceAll(/["\\`$]/g, String.raw`\$&`)}"\n`
 }
+
+/** Lists the variables in an environment file that `formatVariable` wrote. */
+export function listVariableNames(environment: string): string[] {
+  return environment.match(/^\w+(?==")/gm) ?? []
+}
