@@ -128,7 +128,7 @@ describe('systemd install plan for a server node', () => {
   )
 
   test.each(['--connect.proxy-url=http://proxy', '--connect.proxy-url-file=/etc/proxy'])(
-    'a reinstall with %s does not need the variables that install.sh copied the flag to',
+    'a reinstall with %s does not need the variables that an older install.sh copied the flag to',
     (flag) => {
       const copies = 'https_proxy="http://proxy"\nhttp_proxy="http://proxy"\n'
       const files = { [UNIT]: INSTALL_MARKER, '/etc/piko-server.d/environment': copies }

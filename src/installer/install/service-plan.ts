@@ -294,7 +294,7 @@ function checkSecretsPreserved(
     )
   const files = machine.list(privateDir).filter((name) => !/^(environment$|listeners\.)/.test(name))
   const environment = String(read('environment') ?? '')
-  // install.sh copies the proxy flag to these variables for its downloads, so they get installed.
+  // The install.sh of 0.6.0 and earlier also saved the proxy flag as these variables.
   const hasProxyFlag = argv.some((word) => word.startsWith('--connect.proxy-url'))
   const supersededVariables = hasProxyFlag ? ['https_proxy', 'http_proxy'] : []
   const lostSecrets = [...files, ...listVariableNames(environment)]

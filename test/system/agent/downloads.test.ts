@@ -36,9 +36,9 @@ const sha256 = (bytes) => createHash('sha256').update(bytes).digest('hex')
 const pathOf = (tool) => String(spawnSync('sh', ['-c', `command -v ${tool}`]).stdout).trim()
 
 /** A folder as `make release` leaves it. Its executable prints its arguments. */
-function release(fillerBytes = 100) {
+function release(fillerBytes = 100, command = 'printf "<%s>" "$@"') {
   const dir = folder()
-  fs.writeFileSync(join(dir, 'piko'), '#!/bin/sh\nprintf "<%s>" "$@"\n')
+  fs.writeFileSync(join(dir, 'piko'), `#!/bin/sh\n${command}\n`)
   fs.writeFileSync(join(dir, 'LICENSE'), randomBytes(fillerBytes))
   spawnSync('tar', ['-czf', ARCHIVE, 'piko', 'LICENSE'], { cwd: dir })
   const bytes = fs.readFileSync(join(dir, ARCHIVE))
@@ -244,6 +244,17 @@ test.for([
     })
   },
 )
+
+test('the install script uses the proxy flag for its downloads, and does not export it', async () => {
+  const { dir } = release(100, 'echo "installer: $https_proxy$http_proxy"')
+  const { script } = await nodesOf(dir)
+  const curl = `echo "curl: $https_proxy" >&2; https_proxy= exec '${pathOf('curl')}' "$@"`
+  const args = [...TRUST, '--connect.proxy-url', 'http://proxy']
+  expect(await run(await script(), { fakes: { curl }, args })).toMatchObject({
+    stdout: 'installer: \n',
+    stderr: expect.stringContaining('curl: http://proxy\n'),
+  })
+})
 
 test('when nodes run different builds, the install script retries until it gets the file matching its checksum', async () => {
   const { script, ports, route } = await nodesOf(release().dir, release().dir)

@@ -34,13 +34,13 @@ has() { command -v "$1" >/dev/null 2>&1; }
 user=$(id -u) mirror=\${PIKO_NODE_MIRROR:-$mirror}
 
 # Download with the same CA and proxy settings that are passed to the agent.
-cas='' flag=''
+cas='' via='' flag=''
 for word in "$@"; do
   case $word in --*=*) flag=\${word%%=*} word=\${word#*=} ;; esac
   case $flag in
     --connect.tls.root-cas) cas=$word ;;
-    --connect.proxy-url) export https_proxy="$word" http_proxy="$word" ;;
-    --connect.proxy-url-file) via=$(cat "$word"); export https_proxy="$via" http_proxy="$via" ;;
+    --connect.proxy-url) via=$word ;;
+    --connect.proxy-url-file) via=$(cat "$word") ;;
   esac
   flag=$word
 done
@@ -127,6 +127,12 @@ case $node_file$chosen in piko-node* | *.tar.gz)
   { has tar && has gzip; } || fail 'install tar and gzip' ;;
 esac
 
+# A subshell keeps the variables from the installer, which would save them for the service.
+get_via_proxy() (
+  [ -z "$via" ] || export https_proxy="$via" http_proxy="$via"
+  get "$1"
+)
+
 is_intact() { found=$(digest $bits <"$file") && [ "\${found%% *}" = "$sum" ]; }
 
 # Usage: download NAME URL CHECKSUM ADVICE. Sets file to the verified download.
@@ -135,7 +141,7 @@ download() {
   : >>"$file"
   is_intact && return
   say "downloading $1"
-  until get "$2" </dev/null; do
+  until get_via_proxy "$2" </dev/null; do
     case $? in
       # The exit codes of wget and curl for an untrusted certificate.
       5 | 60 | 77)
