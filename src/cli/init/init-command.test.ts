@@ -264,6 +264,7 @@ test.each([
   const manual = readFileSync(page, 'utf8')
     .replaceAll(/( \\)?\n +/g, ' ')
     .replaceAll(' --file piko/compose.yaml', '')
+    .replaceAll(' && kubectl', '\nkubectl')
   const [command] = /(sudo env|helm upgrade|docker compose) .*\n/.exec(text)
   expect(manual).toContain(`\n${command}`)
   expect(text.includes('To add more nodes')).toBe(target === 'vm')
