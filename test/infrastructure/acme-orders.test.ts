@@ -185,7 +185,8 @@ test('HTTP-01 succeeds through a redirect to an HTTPS port that has no certifica
   await shows(node, 'piko.test', { state: 'valid' })
   expect(await visit(node, pebble, 'piko.test')).toBe(401)
   expect(pebble.requests.map(({ payload }) => payload?.profile)).toContain('default')
-  expect(node.log.count('the CA does not offer the chain named in acme.preferred_chain')).toBe(1)
+  // The certificate is served at once, but the warning follows only when the write has finished.
+  await node.log.logged('the CA does not offer the chain named in acme.preferred_chain')
 })
 
 test('a stored account without a URL is kept, and its URL is filled in', async () => {
