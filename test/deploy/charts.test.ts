@@ -296,9 +296,13 @@ test.each(
     writeFileSync(join(chart, 'values.yaml'), old)
     const flags = name === 'piko' ? ['--set', 'clusterSecret.existingSecret=a'] : []
     const rendered = helm('template', 'release', chart, '--kube-version', '1.31.0', ...flags)
-    // The old values lack this default before 0.6.0, which turns it off.
-    const zone = parse(String(old)).topologySpread?.zone ?? false
-    expect(rendered).toBe(template(name, ...flags, '--set', `topologySpread.zone=${zone}`))
+    // These defaults have changed, so the old values win. Before 0.6.0, `zone` is missing and off.
+    const { topologySpread, readinessProbe } = parse(String(old))
+    const oldDefaults = [
+      `--set=topologySpread.zone=${topologySpread?.zone ?? false}`,
+      `--set=readinessProbe.failureThreshold=${readinessProbe.failureThreshold}`,
+    ]
+    expect(rendered).toBe(template(name, ...flags, ...oldDefaults))
   },
 )
 
