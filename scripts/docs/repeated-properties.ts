@@ -38,7 +38,7 @@ function linkToSharedRows(
   const [largest] = others
     .map(({ title, rows: otherRows }) => ({
       title,
-      shared: rows.filter((row) => row.type !== '' && otherRows.some(matches(row))),
+      shared: rows.filter((row) => otherRows.some(matches(row))),
     }))
     .toSorted((a, b) => b.shared.length - a.shared.length)
   if (largest === undefined || largest.shared.length < SHARED_ROWS_MIN) return [...rows]

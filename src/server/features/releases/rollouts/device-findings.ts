@@ -28,7 +28,7 @@ export interface GroupFindings {
   readonly byReason: Readonly<Record<FindingReason, readonly Finding[]>>
   /** The devices that run the rollout's version, but whose hash cannot be checked. */
   readonly unknownBuildCount: number
-  /** The devices that still run a build that was taken back, whether they can return or not. */
+  /** The devices that still run a release that was taken back, whether they can return or not. */
   readonly notReturnedCount: number
 }
 
