@@ -12,6 +12,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { afterAll } from 'vitest'
 import { eventually } from '../support/runner/eventually.ts'
 
 const { PIKO_SYSTEMD_ROOT = '', PIKO_SYSTEMD_GROUPS = '' } = process.env
@@ -33,6 +34,17 @@ export function makeNetwork(): void {
   ip('link set lan up')
 }
 
+/** The machines that the current test file attached to the bridge. */
+const attached: { name: string; number: number }[] = []
+
+// All files share the bridge, so each frees its names and addresses, after its own hooks have run.
+afterAll(() => {
+  for (const { name, number } of attached) {
+    ip(`link delete to-${number}`)
+    ip(`netns delete ${name}`)
+  }
+})
+
 /** A machine with Debian and its systemd, in a container. scripts/test-systemd.sh prepares it. */
 export class Host {
   readonly root = join(mkdtempSync(join(tmpdir(), 'piko-host-')), 'root')
@@ -51,6 +63,7 @@ export class Host {
     if (number === undefined) return
     ip(`netns add ${name}`)
     ip(`link add to-${number} master lan up type veth peer eth0 netns ${name}`)
+    attached.push({ name, number })
     ip(`-n ${name} address add 198.18.0.${number}/24 dev eth0`)
     for (const link of ['lo', 'eth0']) ip(`-n ${name} link set ${link} up`)
     this.network.push(`--network-namespace-path=/run/netns/${name}`)
