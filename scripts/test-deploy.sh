@@ -50,7 +50,10 @@ trap cleanup EXIT
 ip netns add "$netns" || unsupported "network namespaces cannot be created"
 ip -netns "$netns" link set lo up
 export DOCKER_HOST=unix://$work/docker.sock
-nsenter --net="/run/netns/$netns" dockerd --data-root "$work/data" --exec-root "$work/exec" \
+# The engine leaves a mount behind for `--network host`, which would block the removal of $work.
+# In its own mount namespace, its mounts disappear when it exits.
+unshare --mount --propagation slave \
+  nsenter --net="/run/netns/$netns" dockerd --data-root "$work/data" --exec-root "$work/exec" \
   --host "$DOCKER_HOST" --pidfile "$work/docker.pid" >"$work/docker.log" 2>&1 &
 engine=$!
 for _ in $(seq 60); do
