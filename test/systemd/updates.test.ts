@@ -23,7 +23,8 @@ import { buildVersion, CONNECT_FLAGS, DOMAIN, Fleet, NEW_VERSION } from './updat
 
 /** Agent updates. Each test has its own devices, and all share one node. */
 
-vi.setConfig({ maxConcurrency: 8, testTimeout: 600_000 })
+// The longest tests run a dozen updates each, which takes about ten minutes on two busy cores.
+vi.setConfig({ maxConcurrency: 8, testTimeout: 1_800_000 })
 
 const inService = (code: string) => `if (process.env.NOTIFY_SOCKET) {${code}}`
 const CRASH = inService('setInterval(() => process.exit(1), 4000)')
