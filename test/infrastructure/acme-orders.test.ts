@@ -186,7 +186,9 @@ test('HTTP-01 succeeds through a redirect to an HTTPS port that has no certifica
   expect(await visit(node, pebble, 'piko.test')).toBe(401)
   expect(pebble.requests.map(({ payload }) => payload?.profile)).toContain('default')
   // The certificate is served at once, but the warning follows only when the write has finished.
-  await node.log.logged('the CA does not offer the chain named in acme.preferred_chain')
+  const warning = 'the CA does not offer the chain named in acme.preferred_chain'
+  await node.log.logged(warning)
+  expect(node.log.count(warning)).toBe(1)
 })
 
 test('a stored account without a URL is kept, and its URL is filled in', async () => {
