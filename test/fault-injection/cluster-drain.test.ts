@@ -202,6 +202,24 @@ test('during the shutdown delay, a node fails /ready and rejects new listeners b
   expect((await listener.message()).status).toBe(503)
 })
 
+test('a busy node serves the connections that are still in its accept queue when the shutdown delay ends', async () => {
+  const flags = [...PATIENT, '--shutdown.delay=200ms', '--cluster.gossip.interval=20ms']
+  const [n1, n2] = await startCluster(2, { flags })
+  await startAgent(n2.addresses.upstream, await echoService())
+  await waitForEndpoint(n1, 'n2')
+
+  const stopped = n1.stop()
+  await n1.log.logged('still serving until load balancers notice the shutdown')
+  const responses = Array.from({ length: 100 }, async () => send(n1.addresses.proxy, {}))
+  // The kernel completes the handshakes, while the event loop is blocked until the delay is over.
+  await new Promise(process.nextTick)
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200)
+
+  const statuses = (await Promise.all(responses)).map(({ status }) => status)
+  expect(statuses).toEqual(Array(100).fill(200))
+  await stopped
+})
+
 test('the shutdown delay is capped at half of the grace period', async () => {
   const flags = ['--grace-period', '1s', '--shutdown.delay', '1h']
   const [n1] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]

@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { waitForBalancers } from './balancer-wait.ts'
+import { BACKLOG } from '#io/net/socket/listen.ts'
+import { waitForAcceptQueues, waitForBalancers } from './balancer-wait.ts'
 
 const DELAY_MS = 10_000
 
@@ -44,3 +45,23 @@ test('shutdown does not wait if the deregistration delay is zero', async () => {
   await waitForBalancers(0, () => performance.now())
   expect(vi.getTimerCount()).toBe(0)
 })
+
+test.each([
+  ['one listen backlog', 0, BACKLOG],
+  ['its time limit', 1_000, DELAY_MS / 1_000],
+])(
+  'under a flood of connections, the wait for the accept queues ends after %s',
+  async (_, iterationMs, expectedCount) => {
+    let acceptedCount = 0
+    const accept = () => {
+      acceptedCount += 1
+      vi.advanceTimersByTime(iterationMs)
+      nextAccept = setImmediate(accept)
+    }
+    const waited = waitForAcceptQueues(DELAY_MS, () => acceptedCount)
+    let nextAccept = setImmediate(accept)
+    await waited
+    clearImmediate(nextAccept)
+    expect(acceptedCount).toBe(expectedCount)
+  },
+)

@@ -4,7 +4,7 @@ import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
 import { formatDuration } from '#std/duration.ts'
 import type { ServerConfig } from '../settings.ts'
 import type { ShutdownOptions } from './workers/drain-steps.ts'
-import { waitForBalancers } from './balancer-wait.ts'
+import { waitForAcceptQueues, waitForBalancers } from './balancer-wait.ts'
 import type { PrimaryComponents } from './primary-components.ts'
 
 /** How many gossip intervals a node allows for learning that its peers are stopping too. */
@@ -91,7 +91,7 @@ export class NodeShutdown {
 
   /** Sends clients and listeners elsewhere. Resolves with false once no peer can take them. */
   private async handOver(): Promise<boolean> {
-    const { table, traffic } = this.components
+    const { table, traffic, limits } = this.components
     this.startDraining()
     // Start moving the agents that support make-before-break now, because a container may be killed
     // ten seconds after the stop signal.
@@ -102,7 +102,7 @@ export class NodeShutdown {
     const delays = Promise.all([
       this.waitShutdownDelay(delayMaxMs),
       SYSTEM_TIMERS.wait(Math.min(gossipWaitMs, delayMaxMs)),
-    ])
+    ]).then(async () => waitForAcceptQueues(this.remainingMs / 2, () => limits.acceptedCount))
     await Promise.race([delays, this.waitForPeers('none active')])
     return table.hasActivePeers
   }

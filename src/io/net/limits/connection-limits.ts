@@ -81,6 +81,8 @@ export type ClientResolver = (socket: Socket, next: (isProxied: boolean) => void
 
 /** Limits a port's connections, both in total and per client IP. */
 export class ConnectionLimits {
+  /** The number of connections that the port has accepted so far. */
+  acceptedCount = 0
   private readonly options: ConnectionLimitsOptions
   private max: number
   private maxPerAddress: number
@@ -226,6 +228,7 @@ export class ConnectionLimits {
   }
 
   private trackSocket(socket: Socket): void {
+    this.acceptedCount += 1
     this.openCount += 1
     onceClosedOrTransferred(socket, () => {
       this.openCount -= 1

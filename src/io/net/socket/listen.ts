@@ -12,7 +12,7 @@ export class ListenError extends CodedError<'listen'> {
  * The listen backlog, subject to the kernel's limit. All clients and agents reconnect at once after
  * a node restarts, and with Node's default of 511 the excess would be dropped or reset.
  */
-const BACKLOG = 4_096
+export const BACKLOG = 4_096
 
 const STALE_SOCKET_HINT = 'systemd holds it for another address: run "piko install server" again'
 

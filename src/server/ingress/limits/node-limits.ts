@@ -125,6 +125,11 @@ export class NodeLimits {
     return Math.max(...this.guards.map(([, guard]) => guard.lastUsedMs))
   }
 
+  /** The number of connections that all ports have accepted so far. */
+  get acceptedCount(): number {
+    return this.guards.reduce((sum, [, guard]) => sum + guard.acceptedCount, 0)
+  }
+
   /** Returns how often each limit was exceeded, omitting zero counts. */
   totals(): { limit: string; total: number }[] {
     return this.exceededLimits.totals()

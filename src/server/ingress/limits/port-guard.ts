@@ -17,6 +17,8 @@ import type { ExceededLimits } from './exceeded-limits.ts'
 export interface PortGuard {
   /** The last time the port had a connection, as a `performance.now()` timestamp. */
   readonly lastUsedMs: number
+  /** The number of connections that the port has accepted so far. */
+  readonly acceptedCount: number
   /**
    * Applies the limits to a server. `firstByteTimeoutMs` is how long a new connection may wait
    * before sending data. `resolveClient` determines the client IP behind a load balancer.
@@ -148,6 +150,9 @@ export function createPortGuard(
   return {
     get lastUsedMs() {
       return connections.lastUsedMs
+    },
+    get acceptedCount() {
+      return connections.acceptedCount
     },
     attach: (server, firstByteTimeoutMs, resolveClient, agents) =>
       connections.applyLimits(server, {
