@@ -48,6 +48,8 @@ const ON_LOOPBACK = { NODE_EXTRA_CA_CERTS: '' }
 /** Quick tests are CPU-bound, and every additional worker would have to load all modules again. */
 const QUICK = {
   maxWorkers: availableParallelism() + 1,
+  // A larger young generation needs fewer garbage collections.
+  execArgv: ['--max-semi-space-size=64'],
   sequence: { groupOrder: 1 },
   env: ON_LOOPBACK,
 }

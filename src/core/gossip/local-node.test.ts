@@ -156,7 +156,8 @@ test('LocalNode: garbage-collects key tombstones after keyTombstoneTtlMs', () =>
 
 test('LocalNode: at the key limit, garbage-collects tombstones before rejecting new keys', () => {
   const node = new LocalNode('n', config, seededRandom(1))
-  for (let i = 1; i < ENTRIES_PER_NODE_MAX; i++) expect(node.upsert(`k${i}`, '1')).toBe(true)
+  const keys = Array.from({ length: ENTRIES_PER_NODE_MAX - 1 }, (_, i) => `k${i + 1}`)
+  expect(keys.filter((key) => !node.upsert(key, '1'))).toEqual([])
   expect(node.upsert('one-more', '1')).toBe(false)
   expect(node.upsert('k7', '2')).toBe(true)
   node.delete('k8', 0)

@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { anyCharacter } from '#test/support/runner/any-character.ts'
 import { NO_AFFINITY } from './affinity-mode.ts'
 import {
   AGENT_HEADER_CHARACTERS_MAX,
@@ -28,7 +29,7 @@ const FIELD =
 
 const agents: fc.Arbitrary<AgentAnnouncement> = fc.record({
   listenerId: fc.stringMatching(/^[0-9a-f]{32}$/),
-  name: fc.string({ unit: 'binary', maxLength: 300 }),
+  name: fc.string({ unit: anyCharacter, maxLength: 300 }),
   version: fc.stringMatching(/^[0-9.]{0,16}$/),
   platform: fc.constantFrom('linux-x64', 'win32-arm64'),
   features: fc

@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { anyCharacter } from '#test/support/runner/any-character.ts'
 import {
   toAsciiJson,
   decodeNetworkHeader,
@@ -19,7 +20,7 @@ const lineOf = (change) => `=request k ${toAsciiJson({ ...DEFINITION, ...change 
 test('network header: round-trips any name and a maximum-size CA bundle, and is decoded only when complete', () => {
   const rootCas = `${'A'.repeat(63)}\n`.repeat(ROOT_CAS_CHARACTERS_MAX / 64)
   fc.assert(
-    fc.property(fc.string({ unit: 'binary', maxLength: 255 }), (id) => {
+    fc.property(fc.string({ unit: anyCharacter, maxLength: 255 }), (id) => {
       const header = { kind: 'request', key: 'k', definition: { ...DEFINITION, id, rootCas } }
       const bytes = encodeNetworkHeader(header)
       expect(decode(bytes.subarray(0, -1))).toEqual({ kind: 'more' })

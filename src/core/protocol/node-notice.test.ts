@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { anyCharacter } from '#test/support/runner/any-character.ts'
 import { parseNotice, serializeNotice } from './node-notice.ts'
 
 test.each([
@@ -12,7 +13,7 @@ test.each([
 
 test('parseNotice: round-trips a notice, minus control characters and up to the length limit', () => {
   fc.assert(
-    fc.property(fc.string({ unit: 'binary', maxLength: 2_000 }), (text) => {
+    fc.property(fc.string({ unit: anyCharacter, maxLength: 2_000 }), (text) => {
       const field = serializeNotice(text)
       expect(field).toMatch(/^[ -~]{0,1024}$/)
       const told = text

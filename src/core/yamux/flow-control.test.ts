@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { LONG_STREAM_BYTES, ReceiveWindow, SendWindow } from './flow-control.ts'
@@ -51,7 +52,7 @@ test('ReceiveWindow: available, buffered and not yet credited bytes always add u
       let owed = 0
       for (const [isReceiving, byteCount] of moves) {
         if (isReceiving) {
-          expect(window.reserve(byteCount)).toBe(byteCount <= left)
+          assert.equal(window.reserve(byteCount), byteCount <= left)
           if (byteCount > left) continue
           window.deliver(byteCount)
           left -= byteCount
@@ -60,13 +61,13 @@ test('ReceiveWindow: available, buffered and not yet credited bytes always add u
           const count = Math.min(byteCount, held)
           const isDue = (owed + count) * 2 >= INITIAL_WINDOW_BYTES + window.grownBytes
           const credit = window.consume(count)
-          expect(credit > 0).toBe(isDue)
+          assert.equal(credit > 0, isDue)
           held -= count
           owed = isDue ? 0 : owed + count
           left += credit
         }
-        expect(window.bufferedBytes).toBe(held)
-        expect(left + held + owed).toBe(INITIAL_WINDOW_BYTES + window.grownBytes)
+        assert.equal(window.bufferedBytes, held)
+        assert.equal(left + held + owed, INITIAL_WINDOW_BYTES + window.grownBytes)
       }
     }),
   )

@@ -2,6 +2,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { anyCharacter } from '#test/support/runner/any-character.ts'
 import { AccessLog, type AccessLogOptions, type AccessRecord } from './access-log.ts'
 import { openLog } from './json-logger.ts'
 import { RecordingLogger } from '#test/support/piko/recording-logger.ts'
@@ -118,7 +119,7 @@ test('a disabled access log writes nothing', () => {
 })
 
 test('every line is valid JSON and preserves header values, whatever characters they contain', () => {
-  const text = fc.string({ unit: 'binary', maxLength: 20 })
+  const text = fc.string({ unit: anyCharacter, maxLength: 20 })
   const name = fc.stringMatching(/^[a-z][a-z-]{0,8}$/)
   fc.assert(
     fc.property(fc.array(fc.tuple(name, text), { maxLength: 8 }), text, (pairs, host) => {

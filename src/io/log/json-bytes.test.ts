@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { anyCharacter } from '#test/support/runner/any-character.ts'
 import { JsonByteWriter } from './json-bytes.ts'
 
 const text = (json: JsonByteWriter): string => Buffer.from(json.bytes).toString()
@@ -7,7 +8,7 @@ const text = (json: JsonByteWriter): string => Buffer.from(json.bytes).toString(
 test('any string survives a JSON round trip', () => {
   const json = new JsonByteWriter()
   fc.assert(
-    fc.property(fc.string({ unit: 'binary', maxLength: 50 }), (value) => {
+    fc.property(fc.string({ unit: anyCharacter, maxLength: 50 }), (value) => {
       json.clear()
       json.appendString(value)
       expect(JSON.parse(text(json))).toBe(value)

@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { anyCharacter } from '#test/support/runner/any-character.ts'
 import { SecretText } from '../config/schema/secret-text.ts'
 import { AccessLog } from './access-log.ts'
 import type { LogConfig } from './settings.ts'
@@ -72,7 +73,7 @@ test('text format: errors, secrets, lists and circular values are rendered as in
 })
 
 test('text: any message stays on one line and cannot move the cursor', () => {
-  const text = fc.string({ unit: 'binary', maxLength: 20 })
+  const text = fc.string({ unit: anyCharacter, maxLength: 20 })
   fc.assert(
     fc.property(text, text, text, (message, key, value) => {
       const { logger, lines } = logged('text')

@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer'
+import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { BodyDecoder } from './body-decoder.ts'
@@ -28,12 +29,12 @@ function decode(framing: BodyFraming, text: string, sizes: number[] = []): Outco
   let trailers: RawHeaders | undefined
   const sink = {
     data: (bytes: Uint8Array) => {
-      expect(bytes.length).toBeGreaterThan(0)
-      expect(trailers).toBeUndefined()
+      assert.notEqual(bytes.length, 0)
+      assert.equal(trailers, undefined)
       body += Buffer.from(bytes).toString('latin1')
     },
     end: (fields: RawHeaders) => {
-      expect(trailers).toBeUndefined()
+      assert.equal(trailers, undefined)
       trailers = fields
     },
   }
@@ -48,7 +49,7 @@ function decode(framing: BodyFraming, text: string, sizes: number[] = []): Outco
     const taken = decoder.push(chunk)
     consumed += taken
     if (decoder.done || decoder.violation !== undefined) break
-    expect(taken).toBe(chunk.length)
+    assert.equal(taken, chunk.length)
     chunk.fill(0)
   }
   const ending = decoder.finish()

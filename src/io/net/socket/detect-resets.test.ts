@@ -9,7 +9,11 @@ import { skipTestsIf } from '#test/support/runner/skip-tests-if.ts'
 import { detectResets } from './detect-resets.ts'
 import { deferWriteErrors } from './read-before-error.ts'
 
-const canRun = process.platform === 'linux' && spawnSync('python3', ['-V']).status === 0
+/** The interpreter itself, because a version manager's shim is slow to start. */
+const python = spawnSync('python3', ['-c', 'import sys; print(sys.executable)'])
+  .stdout?.toString()
+  .trim()
+const canRun = process.platform === 'linux' && Boolean(python)
 skipTestsIf(canRun ? undefined : 'the reset detection tests need Linux and python3')
 
 const { cert, key } = new TestCa().issue()
@@ -39,7 +43,7 @@ peer.close()`
 
 /** Blocks the event loop until the peer has exited, so that one poll finds all that it sent. */
 function runPeerToExit({ pid }) {
-  const script = `kill -USR1 ${pid}; until grep -q zombie /proc/${pid}/status; do :; done`
+  const script = `kill -USR1 ${pid}; until grep -q zombie /proc/${pid}/status; do sleep 0.01; done`
   spawnSync('sh', ['-c', script])
 }
 
@@ -68,7 +72,7 @@ test.each([
   'detectResets: %s with %s between data and reset, while %s, gives the data and %s',
   async (protocol, steps, state, expected) => {
     const isTls = protocol === 'TLS'
-    const peer = spawn('python3', ['-c', PEER, steps, ...(isTls ? [cert, key] : [])])
+    const peer = spawn(python, ['-c', PEER, steps, ...(isTls ? [cert, key] : [])])
     onTestFinished(() => void peer.kill('SIGKILL'))
     const lines = createInterface(peer.stdout)[Symbol.asyncIterator]()
     const port = Number((await lines.next()).value)
@@ -102,7 +106,7 @@ test.each([
 ])(
   'a socket %s detectResets that resumes in the same poll as a reset gives the data and %s',
   async (mode, expected) => {
-    const peer = spawn('python3', ['-c', PEER, 'nothing'])
+    const peer = spawn(python, ['-c', PEER, 'nothing'])
     onTestFinished(() => void peer.kill('SIGKILL'))
     const lines = createInterface(peer.stdout)[Symbol.asyncIterator]()
     const port = Number((await lines.next()).value)
@@ -129,7 +133,7 @@ test.each([
     for (let i = 0; i < 2; i++) await new Promise(setImmediate)
     // The next poll reports this connection first, and then the reset.
     const dial = `import socket; socket.create_connection(('127.0.0.1', ${server.address().port}))`
-    spawnSync('python3', ['-c', dial])
+    spawnSync(python, ['-c', dial])
     runPeerToExit(peer)
     expect([await outcome, received]).toEqual([expected, 'data'])
   },
