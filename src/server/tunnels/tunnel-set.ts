@@ -29,12 +29,18 @@ const DEREGISTER_LEAD_MS = 5_000
  */
 const FORCE_CLOSE_LEAD_MS = 1_000
 
+/** How long a listener has to reconnect if its tunnel must close, as on a stopping node. */
+const RECONNECT_TIMEOUT_MS = 15_000
+
 /**
  * The options for draining a tunnel while the node keeps running. The tunnel is never force-closed.
+ * It may be its endpoint's last, so it keeps serving through a reconnect storm or a short outage of
+ * the load balancer. It closes eventually, because a tunnel limit may keep out its replacement.
  */
 const REBALANCE_DRAIN_OPTIONS = {
   hasOthers: true,
   isServedElsewhere: () => false,
+  reconnectWithinMs: 300_000,
   deregisterAfterMs: 60_000,
   forceCloseAfterMs: Number.POSITIVE_INFINITY,
 } as const
@@ -217,10 +223,14 @@ export class TunnelSet {
         this.renewingTunnels.add(request.tunnel)
         this.onRedialRequested([toListenerRef(request.tunnel)])
         return request.tunnel.renew()
-      case 'operator-asks':
       case 'has-notice':
-      case 'lost-its-place':
         return request.tunnel.drain(REBALANCE_DRAIN_OPTIONS)
+      case 'operator-asks':
+      case 'lost-its-place':
+        return request.tunnel.drain({
+          ...REBALANCE_DRAIN_OPTIONS,
+          reconnectWithinMs: RECONNECT_TIMEOUT_MS,
+        })
       case 'stops-soon': {
         this.stopDraining()
         const makeBeforeBreakTunnels = [...this.tunnels].filter(
@@ -354,6 +364,7 @@ export class TunnelSet {
         tunnel.drain({
           hasOthers,
           isServedElsewhere: () => isServedElsewhere(tunnel.routeKey),
+          reconnectWithinMs: RECONNECT_TIMEOUT_MS,
           deregisterAfterMs: deregisterAtMs - performance.now(),
           forceCloseAfterMs: forceCloseAtMs - performance.now(),
         })

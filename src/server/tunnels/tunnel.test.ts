@@ -3,10 +3,12 @@ import { FakeListener } from '#test/support/fakes/fake-listener.ts'
 import { DEFAULT_ANNOUNCEMENT, type AgentAnnouncement } from '#core/protocol/agent-announcement.ts'
 import { asRouteKey } from '#core/routing-table/route-key.ts'
 import { Counter } from '#io/metrics/counter.ts'
+import { Metrics } from '#io/metrics/metrics.ts'
 import { MuxSharedState } from '#io/mux/mux-connection.ts'
 import type { Stream, StreamHandler } from '#core/yamux/session.ts'
 import type { UpstreamLimits } from './settings.ts'
 import { buildTunnelSessionConfig } from './tunnel-session-config.ts'
+import { TunnelSet } from './tunnel-set.ts'
 import { Tunnel, type TunnelDrainOptions, type TunnelHandler } from './tunnel.ts'
 
 beforeEach(() => void vi.useFakeTimers())
@@ -85,6 +87,7 @@ class TunnelPair {
     this.tunnel.drain({
       hasOthers: true,
       isServedElsewhere: () => false,
+      reconnectWithinMs: 15_000,
       deregisterAfterMs: 55_000,
       forceCloseAfterMs: 59_000,
       ...notice,
@@ -168,6 +171,31 @@ test('Tunnel: if the agent has not reconnected within 15 s, a draining tunnel cl
   settle()
   expect(pair.events).toEqual(['closed: closed'])
 })
+
+test.each([
+  ['has-notice', 300],
+  ['node-has-too-many', 300],
+  ['worker-has-too-many', 300],
+  ['peer-seeks', 300],
+  ['peer-joined', 300],
+  ['node-drains', 300],
+  ['operator-asks', 15],
+  ['lost-its-place', 15],
+  ['stops-soon', 15],
+])(
+  'Tunnel: after "%s", keeps serving for %i s if the agent cannot reconnect',
+  (reason, seconds) => {
+    const { tunnel, events } = new TunnelPair({ isMakeBeforeBreak: true })
+    const tunnels = new TunnelSet(new Metrics())
+    tunnels.add(tunnel, true)
+    const shutdown = { hasOthers: true, isServedElsewhere: () => false, withinMs: 60_000 }
+    tunnels.redial({ reason, tunnel, count: 1, there: [], ...shutdown })
+    vi.advanceTimersByTime(seconds * 1_000 - 100)
+    expect([tunnel.isDraining, tunnel.canOpenStream, events]).toEqual([true, true, []])
+    vi.advanceTimersByTime(200)
+    expect(events).toEqual(['closed: closed'])
+  },
+)
 
 test('Tunnel: is not force-closed during a drain if its agent supports make-before-break', () => {
   const pair = new TunnelPair({ isMakeBeforeBreak: true })

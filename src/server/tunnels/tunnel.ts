@@ -22,12 +22,6 @@ import type { UpdateStatusReceiver } from './update-status-receiver.ts'
 import { isSlowKeepAlive } from '#core/protocol/idle-keep-alive.ts'
 import { IDLE_PING_TIMEOUT_MS } from '#core/yamux/keep-alive.ts'
 
-/**
- * How long a draining listener has to open a tunnel to another node. It is generous because many
- * listeners may reconnect at once.
- */
-const RECONNECT_TIMEOUT_MS = 15_000
-
 const ID_BYTES = 8
 
 /** The length of a generated listener id. It matches the ids that listeners announce. */
@@ -83,6 +77,11 @@ export interface TunnelDrainOptions {
   readonly hasOthers: boolean
   /** Whether another node now has an upstream for the same endpoint. */
   readonly isServedElsewhere: () => boolean
+  /**
+   * How long a make-before-break listener has to open its next tunnel. After that, this one closes
+   * as soon as it is idle.
+   */
+  readonly reconnectWithinMs: number
   /**
    * The delay after which the tunnel stops getting new requests, provided that another node serves
    * the endpoint.
@@ -353,6 +352,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   drain({
     hasOthers,
     isServedElsewhere,
+    reconnectWithinMs,
     deregisterAfterMs,
     forceCloseAfterMs,
   }: TunnelDrainOptions): void {
@@ -365,7 +365,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
         if (isServedElsewhere()) this.deregisterAndCloseWhenIdle()
       }, deregisterAfterMs),
       ...(this.isMakeBeforeBreak
-        ? [setTimeout(() => this.closeWhenIdle(), RECONNECT_TIMEOUT_MS)]
+        ? [setTimeout(() => this.closeWhenIdle(), reconnectWithinMs)]
         : []),
       // Make-before-break listeners are never force-closed: by the deadline, they have either
       // reconnected or are unable to.
