@@ -212,7 +212,7 @@ test('a busy node serves the connections that are still in its accept queue when
   await n1.log.logged('still serving until load balancers notice the shutdown')
   const responses = Array.from({ length: 100 }, async () => send(n1.addresses.proxy, {}))
   // The kernel completes the handshakes, while the event loop is blocked until the delay is over.
-  await new Promise(process.nextTick)
+  await new Promise((resolve) => process.nextTick(resolve))
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200)
 
   const statuses = (await Promise.all(responses)).map(({ status }) => status)

@@ -11,7 +11,7 @@ export const anyCharacter = fc.nat(0x10ffff - SURROGATE_COUNT).map(
   (index) => String.fromCodePoint(index < FIRST_SURROGATE ? index : index + SURROGATE_COUNT),
   // The reverse mapping lets fast-check mix in its troublesome strings, such as "__proto__".
   (character: string) => {
-    if ([...character].length !== 1) throw new Error('not a single character')
+    if (Array.from(character).length !== 1) throw new Error('not a single character')
     const codePoint = character.codePointAt(0)
     return codePoint < FIRST_SURROGATE ? codePoint : codePoint - SURROGATE_COUNT
   },
