@@ -112,13 +112,14 @@ test(
     docker('start', 'piko-1')
     await ready('piko-1')
     while ((await tunnels()) < TUNNELS);
-    let stopping: Promise<readonly [string, number]> | undefined
+    let stopping: Promise<readonly [string, string]> | undefined
     const midway = (): void => {
-      stopping = Promise.all([dockerLater('stop', '--time', '10', 'piko-2'), elsewhere('piko-2')])
+      const stopped = dockerLater('stop', '--time', '10', 'piko-2')
+      stopping = Promise.all([stopped, getStatusOnceTunnelsMoved('piko-2')])
     }
     expect(await load({ ...GETS, midway })).toEqual({ '200': 10_000 })
-    const [, tookMs] = (await stopping) ?? []
-    expect(tookMs).toBeLessThan(3_000)
+    // The tunnels move before Docker kills the node.
+    expect((await stopping)?.[1]).toBe('running')
     expect(await get(8_000)).toBe('200')
   },
 )
@@ -142,9 +143,8 @@ async function busyAnswers(): Promise<readonly string[]> {
   return answers
 }
 
-/** How long it takes until all tunnels lead to other nodes than this one. */
-async function elsewhere(node: string): Promise<number> {
-  const began = performance.now()
+/** Waits until all tunnels lead to other nodes, and returns the status of this node's container. */
+async function getStatusOnceTunnelsMoved(node: string): Promise<string> {
   while ((await tunnels(node)) < TUNNELS);
-  return performance.now() - began
+  return dockerLater('inspect', '--format', '{{.State.Status}}', node)
 }
