@@ -45,11 +45,16 @@ function project(
  */
 const ON_LOOPBACK = { NODE_EXTRA_CA_CERTS: '' }
 
+/**
+ * Makes V8 wait longer before it optimizes a function. Most code in a test runs too briefly to
+ * repay the compilation. Later versions of Node reject the flag.
+ */
+const DELAY_OPTIMIZATION = process.version.startsWith('v20.') ? ['--interrupt-budget=600000'] : []
+
 /** Quick tests are CPU-bound, and every additional worker would have to load all modules again. */
 const QUICK = {
   maxWorkers: availableParallelism() + 1,
-  // A larger young generation needs fewer garbage collections.
-  execArgv: ['--max-semi-space-size=64'],
+  execArgv: DELAY_OPTIMIZATION,
   sequence: { groupOrder: 1 },
   env: ON_LOOPBACK,
 }
