@@ -131,7 +131,8 @@ export class ProxyDispatcher {
   shed(socket: Socket, { authority = '', headers }: RequestHead): LocalReply | undefined {
     const { routes, queue } = this.options
     if (!queue.isLong) return undefined
-    const destination = headerValue(headers, ENDPOINT_HEADER) ?? authority
+    const endpointId = headerValue(headers, ENDPOINT_HEADER)
+    const destination = { host: authority, endpointId, isRoutedByHost: !endpointId, headers }
     return queue.shedStream(destination, routes.resolveClient(socket, headers).clientIp)
   }
 

@@ -114,9 +114,11 @@ test('RequestQueue: refuses the oldest request at the limit, and keeps its conne
   expect(serve()).toEqual(['/new', '/retry'])
 })
 
+const BUSY = { host: 'acme.example.com', endpointId: 'busy', headers: [] }
+
 /** Queues HTTP/2 requests, whose connection plays no part in the queue. */
-function addStreams(queue, length, endpointId = 'busy') {
-  const request = { protocol: 'HTTP/2.0', method: 'GET', target: '/', headers: [], endpointId }
+function addStreams(queue, length, destination = {}) {
+  const request = { protocol: 'HTTP/2.0', method: 'GET', target: '/', ...BUSY, ...destination }
   return Array.from({ length }, () => {
     const stream = {
       body: { isComplete: true },
@@ -139,7 +141,12 @@ test.each([
   for (const { giveUp } of impatient) giveUp()
   vi.advanceTimersByTime(laterMs)
   expect(addStreams(queue, 500).filter(({ isRefused }) => isRefused)).toHaveLength(refusedCount)
-  expect(queue.shedStream('busy', '192.0.2.1')?.status).toBe(refusedCount > 0 ? 503 : undefined)
-  expect(queue.shedStream('busy', '192.0.2.2')).toBeUndefined()
-  expect(addStreams(queue, 20, 'quiet').filter(({ isRefused }) => isRefused)).toEqual([])
+  expect(queue.shedStream(BUSY, '192.0.2.1')?.status).toBe(refusedCount > 0 ? 503 : undefined)
+  expect(queue.shedStream(BUSY, '192.0.2.2')).toBeUndefined()
+  for (const quiet of [
+    { endpointId: 'quiet' },
+    { host: 'globex.example.com' },
+    { headers: ['X-Piko-Tenant-Id', 'globex'] },
+  ])
+    expect(addStreams(queue, 20, quiet).filter(({ isRefused }) => isRefused)).toEqual([])
 })

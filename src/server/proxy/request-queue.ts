@@ -1,4 +1,5 @@
-import { requestHeadBytes } from '#core/http/headers.ts'
+import { headerValue, requestHeadBytes } from '#core/http/headers.ts'
+import { TENANT_HEADER } from '#core/protocol/piko-headers.ts'
 import type { ProcessMemory } from '#io/mux/process-memory.ts'
 import type { ClientRequest, InFlightHandler } from '#io/net/edge/client-request.ts'
 import { Http1Request } from '#io/net/edge/http1-request.ts'
@@ -49,6 +50,9 @@ export interface RequestQueueOptions {
   readonly refusedRequests: Pick<RefusedRequests, 'recordOverload'>
 }
 
+/** What a request reveals about its endpoint before access control resolves it. */
+type Destination = Pick<EdgeRequest, 'host' | 'endpointId' | 'isRoutedByHost' | 'headers'>
+
 interface WaitingRequest extends InFlightHandler {
   readonly clientRequest: ClientRequest
   readonly clientIp: string
@@ -96,9 +100,9 @@ export class RequestQueue {
     return this.queue.size >= SHORT_LIMIT.size
   }
 
-  /** Returns the reply for an HTTP/2 request to this host or endpoint, if it must be refused. */
-  shedStream(destination: string, clientIp: string): LocalReply | undefined {
-    const isRefused = this.hasReachedShortLimit([destination, clientNetwork(clientIp)])
+  /** Returns the reply for an HTTP/2 request, if it must be refused. */
+  shedStream(destination: Destination, clientIp: string): LocalReply | undefined {
+    const isRefused = this.hasReachedShortLimit(toKeys(destination, clientIp))
     return isRefused ? this.recordRefusal(clientIp) : undefined
   }
 
@@ -110,8 +114,7 @@ export class RequestQueue {
     start: () => void,
   ): void {
     const { memory, connectionMemory } = this.options
-    const destination = request.isRoutedByHost ? request.host : (request.endpointId ?? '')
-    const keys = [destination, clientNetwork(clientIp)]
+    const keys = toKeys(request, clientIp)
     const isStream = request.protocol === 'HTTP/2.0'
     if (isStream && this.hasReachedShortLimit(keys)) return this.refuse(clientRequest, clientIp)
     const waiting: WaitingRequest = {
@@ -195,6 +198,13 @@ export class RequestQueue {
     this.byteCount -= waiting.byteCount
     this.options.memory.adjustBytes(-waiting.byteCount)
   }
+}
+
+/** Tenants may use the same endpoint ID, so the host and the tenant header are part of the key. */
+function toKeys(destination: Destination, clientIp: string): string[] {
+  const { host, endpointId = '', isRoutedByHost, headers } = destination
+  const tenantId = headerValue(headers, TENANT_HEADER) ?? ''
+  return [`${host} ${tenantId} ${isRoutedByHost ? '' : endpointId}`, clientNetwork(clientIp)]
 }
 
 function isUpgrade(clientRequest: ClientRequest): boolean {
