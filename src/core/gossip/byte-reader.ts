@@ -1,4 +1,4 @@
-import { readUtf8 } from './utf8.ts'
+import { decodeUtf8 } from './utf8.ts'
 
 /**
  * Reads untrusted bytes without throwing. Reading past the end, an oversized number or invalid
@@ -52,7 +52,7 @@ export class ByteReader {
     const length = this.varint()
     const end = this.offset + length
     if (length > bytesMax || end > this.bytes.length) return this.failText()
-    const text = readUtf8(this.bytes, this.offset, end)
+    const text = decodeUtf8(this.bytes.subarray(this.offset, end))
     this.offset = end
     return text ?? this.failText()
   }

@@ -1,5 +1,5 @@
 import { assert } from '#std/assert.ts'
-import { utf8Length, writeUtf8 } from './utf8.ts'
+import { encodeUtf8 } from './utf8.ts'
 
 /**
  * Writes into a growable buffer with a size limit. To fill a packet, write an item, check
@@ -60,11 +60,11 @@ export class ByteWriter {
 
   /** Writes a UTF-8 string prefixed with its byte length. */
   text(value: string): void {
-    const length = utf8Length(value)
-    this.varint(length)
-    if (!this.reserve(length)) return
-    writeUtf8(value, this.bytes, this.offset)
-    this.offset += length
+    const encoded = encodeUtf8(value)
+    this.varint(encoded.length)
+    if (!this.reserve(encoded.length)) return
+    this.bytes.set(encoded, this.offset)
+    this.offset += encoded.length
   }
 
   /** Pads with zeros to a total of `length` bytes, or to the limit if that is smaller. */

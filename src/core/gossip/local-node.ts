@@ -13,7 +13,7 @@ import { ADDRESS_KEY, isReservedKey, STARTED_KEY } from './entry.ts'
 import type { Incarnation } from './incarnation.ts'
 import { NodeState } from './node-state.ts'
 import type { StateDelta } from './node-state.ts'
-import { utf8Length } from './utf8.ts'
+import { encodeUtf8 } from './utf8.ts'
 
 /**
  * The maximum generation. A higher value cannot be a real timestamp and would leave no room for
@@ -77,7 +77,7 @@ export class LocalNode implements Incarnation {
 
   constructor(id: string, config: GossipConfig, random: Random) {
     assert(
-      id !== '' && utf8Length(id) <= NODE_ID_BYTES_MAX,
+      id !== '' && encodeUtf8(id).length <= NODE_ID_BYTES_MAX,
       'the node ID must not be empty or exceed the length limit',
     )
     this.id = id
@@ -125,8 +125,8 @@ export class LocalNode implements Incarnation {
       !isReservedKey(key) && key !== '',
       'the key is empty or reserved for the gossip protocol',
     )
-    assert(utf8Length(key) <= KEY_BYTES_MAX, 'the key is too long')
-    assert(utf8Length(value) <= VALUE_BYTES_MAX, 'the value is too long')
+    assert(encodeUtf8(key).length <= KEY_BYTES_MAX, 'the key is too long')
+    assert(encodeUtf8(value).length <= VALUE_BYTES_MAX, 'the value is too long')
     const isNewKey = this.nodeState.get(key) === undefined
     if (isNewKey && this.nodeState.size >= ENTRIES_PER_NODE_MAX && !this.evictTombstones())
       return false

@@ -1,41 +1,20 @@
-import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { readUtf8, utf8Length, writeUtf8 } from './utf8.ts'
+import { decodeUtf8, encodeUtf8 } from './utf8.ts'
 
-function encode(text: string): Uint8Array {
-  const bytes = new Uint8Array(utf8Length(text))
-  writeUtf8(text, bytes, 0)
-  return bytes
-}
-
-const points = fc.oneof(fc.nat({ max: 0x7f }), fc.nat({ max: 0xffff }), fc.nat({ max: 0x10ffff }))
-const anyText = fc.array(points, { maxLength: 20 }).map((all) => String.fromCodePoint(...all))
-
-test('writeUtf8: matches TextEncoder, including for lone surrogates', () => {
-  fc.assert(
-    fc.property(anyText, (text) => {
-      expect(encode(text)).toEqual(new TextEncoder().encode(text))
-    }),
-  )
+test.each(['', 'a\0é€😀', '\uFEFFkey'])('decodeUtf8: restores %j', (text) => {
+  expect(decodeUtf8(encodeUtf8(text))).toBe(text)
 })
 
-test('readUtf8: accepts and rejects the same input as a strict TextDecoder', () => {
-  const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-  const sequence = anyText.map((text) => new TextEncoder().encode(text))
-  const bent = fc.tuple(sequence, fc.nat(), fc.nat({ max: 255 })).map(([bytes, at, value]) => {
-    if (bytes.length > 0) bytes[at % bytes.length] = value
-    return bytes
-  })
-  fc.assert(
-    fc.property(fc.oneof(bent, fc.uint8Array()), (bytes) => {
-      let expected: string | undefined
-      try {
-        expected = strict.decode(bytes)
-      } catch {
-        expected = undefined
-      }
-      expect(readUtf8(bytes, 0, bytes.length)).toBe(expected)
-    }),
-    { numRuns: 500 },
-  )
+test('encodeUtf8: replaces a lone surrogate', () => {
+  expect([...encodeUtf8('\uD800')]).toEqual([0xef, 0xbf, 0xbd])
+})
+
+test.each([
+  ['an overlong form', [0xc0, 0x80]],
+  ['a surrogate', [0xed, 0xa0, 0x80]],
+  ['a code point above U+10FFFF', [0xf4, 0x90, 0x80, 0x80]],
+  ['a truncated sequence', [0xe2, 0x82]],
+])('decodeUtf8: rejects %s, and still decodes the next string', (_, bytes) => {
+  expect(decodeUtf8(Uint8Array.from(bytes))).toBeUndefined()
+  expect(decodeUtf8(encodeUtf8('next'))).toBe('next')
 })
