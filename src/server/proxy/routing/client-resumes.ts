@@ -31,6 +31,33 @@ export interface ClientResumesOptions {
 
 type AuthorizedCaller = Pick<AccessCheck, 'clientAddress' | 'request' | 'routeKey'>
 
+/**
+ * The access of a connection that has lost its path. A resume or the resume timeout ends any state.
+ *
+ * - `authorized`: the client may resume with its token.
+ * - `reauthenticating`: its key was removed, and it has a grace period to show another token.
+ * - `cancelling`: the node asks the agent to end the connection.
+ * - `aborting`: the same after a key was removed, which also ends it at a 0.5.0 agent.
+ */
+type AccessState = 'authorized' | 'reauthenticating' | 'cancelling' | 'aborting'
+type AccessEvent = 'denied' | 'keyRemoved' | 'graceExpired'
+
+const TRANSITIONS: Record<AccessState, Partial<Record<AccessEvent, AccessState>>> = {
+  authorized: { denied: 'cancelling', keyRemoved: 'reauthenticating' },
+  reauthenticating: { denied: 'aborting', graceExpired: 'aborting' },
+  cancelling: { keyRemoved: 'aborting' },
+  aborting: {},
+}
+
+interface DetachedConnection {
+  readonly check: AccessCheck
+  readonly connection: ConnectionRef
+  /** Aborted by `forget`. */
+  readonly signal: AbortSignal
+  readonly forget: () => void
+  state: AccessState
+}
+
 /** The burst lets a caller resume all the connections that an agent keeps for it. */
 export const RESUME_RATE = { perSecond: 100, burst: 1_000 } as const
 /** Limits each of the tables below. */
@@ -134,53 +161,28 @@ export class ClientResumes {
   /** Watches the access of a connection that has lost its path, for as long as it could resume. */
   onDetached(check: AccessCheck, connection: ConnectionRef): void {
     const { resumption, openConnections } = this.options
-    const { secret, address } = connection
+    const { secret } = connection
     this.detached.get(secret)?.()
     // A connection whose key was removed needs its deadline even if the table is full.
     const isKeyRemoved = check.request.grant?.keyLease?.isWithdrawn === true
     if (this.detached.size >= ENTRIES_MAX && !isKeyRemoved) return
-    const endpoint = resumption.findNetwork(check.routeKey)
-    let grace: AbortController | undefined
-    let search: AbortController | undefined
-    const cancel = (): void => {
-      if (search !== undefined) return
-      const { signal } = (search = new AbortController())
-      const searcher: Searcher = {
-        isSearching: true,
-        attempt: async (attemptSignal) => {
-          const refusal = await this.cancel(
-            endpoint,
-            check.clientAddress,
-            connection,
-            attemptSignal,
-          )
-          if (grace !== undefined && refusal?.refused === 'denied')
-            await this.abortUnlessResumed(check, connection, attemptSignal)
-          return refusal
-        },
-        onProbeFailed: ({ isGone }) => (isGone ? forget() : undefined),
-      }
-      void resumption.searches.run({ endpoint, address }, searcher, signal)
+    const controller = new AbortController()
+    const forget = (): void => {
+      clearTimeout(timer)
+      stopWatching()
+      controller.abort()
+      this.detached.delete(secret)
     }
+    const { signal } = controller
+    const detached: DetachedConnection = { check, connection, signal, forget, state: 'authorized' }
     const stopWatching = openConnections.watch({
       check,
       onDenied: ({ abortReason }) => {
         if (abortReason === 'target-changed') this.retargeted.add(secret)
-        cancel()
+        this.advance(detached, 'denied')
       },
-      onKeyRemoved: () => {
-        if (grace !== undefined) return
-        grace = new AbortController()
-        void this.afterTokenGrace(check, grace.signal, cancel)
-      },
+      onKeyRemoved: () => this.advance(detached, 'keyRemoved'),
     })
-    const forget = (): void => {
-      clearTimeout(timer)
-      stopWatching()
-      grace?.abort()
-      search?.abort()
-      this.detached.delete(secret)
-    }
     const timer = setTimeout(forget, resumption.timeoutMs).unref()
     this.detached.set(secret, forget)
   }
@@ -193,15 +195,38 @@ export class ClientResumes {
     resumption.abortRetries.add({ endpoint, address, secret, binding, clientIp, resetCode })
   }
 
+  private advance(detached: DetachedConnection, event: AccessEvent): void {
+    const previous = detached.state
+    const next = TRANSITIONS[previous][event]
+    if (next === undefined) return
+    detached.state = next
+    if (next === 'reauthenticating') void this.runGracePeriod(detached)
+    else if (previous !== 'cancelling') this.cancelWithRetries(detached)
+  }
+
+  private cancelWithRetries(detached: DetachedConnection): void {
+    const { resumption } = this.options
+    const { check, connection, signal, forget } = detached
+    const endpoint = resumption.findNetwork(check.routeKey)
+    const searcher: Searcher = {
+      isSearching: true,
+      attempt: async (attemptSignal) => {
+        const refusal = await this.cancel(endpoint, check.clientAddress, connection, attemptSignal)
+        if (detached.state === 'aborting' && refusal?.refused === 'denied')
+          await this.abortUnlessResumed(check, connection, attemptSignal)
+        return refusal
+      },
+      onProbeFailed: ({ isGone }) => (isGone ? forget() : undefined),
+    }
+    void resumption.searches.run({ endpoint, address: connection.address }, searcher, signal)
+  }
+
   /**
-   * Calls `onExpired` once the client has had time to resume, here or at another node. The time
+   * Waits until the client has had time to resume, here or at another node. The time
    * restarts while the agent is offline, and while the caller is resuming its other connections.
    */
-  private async afterTokenGrace(
-    check: AccessCheck,
-    signal: AbortSignal,
-    onExpired: () => void,
-  ): Promise<void> {
+  private async runGracePeriod(detached: DetachedConnection): Promise<void> {
+    const { check, signal } = detached
     const { resumption } = this.options
     const [endpoint, caller] = [resumption.findNetwork(check.routeKey), toCallerKey(check)]
     for (let sinceMs = performance.now(); performance.now() - sinceMs < RESUME_GRACE_MS;) {
@@ -211,7 +236,7 @@ export class ClientResumes {
         ? Math.max(sinceMs, this.authorizedAtMs.get(caller) ?? 0)
         : performance.now()
     }
-    onExpired()
+    this.advance(detached, 'graceExpired')
   }
 
   /** An agent that receives the cancellation responds with a denial. */
