@@ -29,7 +29,7 @@ import {
   getAllowLimitWarnings,
 } from './network/allow-limit-settings.ts'
 
-export const NO_LISTENERS_ERROR = 'no listeners configured'
+export const NO_LISTENERS_ERROR = { code: 'no-listeners', text: 'no listeners configured' }
 
 const MISSING_ALLOW_ERROR =
   'missing "allow": a network listener requires a list of allowed targets, such as ' +

@@ -66,7 +66,7 @@ function withoutNetworkAccess(
   config: AgentConfig,
   problems: readonly ConfigDiagnostic[],
 ): AgentConfig | undefined {
-  if (!problems.some(({ text }) => text === NO_LISTENERS_ERROR)) return undefined
+  if (!problems.some(({ code }) => code === NO_LISTENERS_ERROR.code)) return undefined
   const listeners = config.listeners.map((listener) =>
     listener.protocol === 'network' ? { ...listener, allow: [] } : listener,
   )

@@ -18,6 +18,8 @@ export interface ConfigDiagnostic extends Partial<SourceLocation> {
   readonly path: string
   /** The message, prefixed with its sections: `proxy: tls: missing cert`. */
   readonly text: string
+  /** Identifies an error that a caller handles specially. */
+  readonly code?: string
   /** What the API's `error` string has in place of `text`, if the two differ. */
   readonly releasedText?: string
   readonly found?: string

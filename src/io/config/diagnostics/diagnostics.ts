@@ -51,8 +51,14 @@ export class Diagnostics {
   }
 
   /** Reports an error in a section as a whole. The section's own name is included in the prefix. */
-  reportSection(location: SectionLocation, message: ErrorText, origin: Origin): void {
-    this.list.push(this.describeSection(location, message, origin))
+  reportSection(
+    location: SectionLocation,
+    message: ErrorText,
+    origin: Origin,
+    code?: string,
+  ): void {
+    const diagnostic = this.describeSection(location, message, origin)
+    this.list.push(code === undefined ? diagnostic : { ...diagnostic, code })
   }
 
   warnSection(location: SectionLocation, message: ErrorText, origin: Origin): void {

@@ -123,8 +123,9 @@ export class Resolver {
     const report = (results: Iterable<Diagnostic> = []): void => {
       for (const diagnostic of results) {
         const { location, text, origin } = this.locate(diagnostic, settingPath, matchedEntries)
+        const code = typeof diagnostic === 'string' ? undefined : diagnostic.code
         if (!skippedNames.includes(location.at ?? ''))
-          diagnostics.reportSection(location, text, origin)
+          diagnostics.reportSection(location, text, origin, code)
       }
     }
     const isPresent = (name: string): boolean => {

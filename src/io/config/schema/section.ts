@@ -62,7 +62,9 @@ export type ConfigOf<Node> =
 /**
  * An error or warning from a section-level check. `at` is the YAML name of the field to point to.
  */
-export type Diagnostic = string | { readonly at: string; readonly text: ErrorText }
+export type Diagnostic =
+  | string
+  | { readonly at?: string; readonly text: ErrorText; readonly code?: string }
 
 /** How the configuration is being loaded, for checks that read files. */
 export interface LoadContext {
