@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { freePorts } from '../../benchmarks/free-ports.ts'
 import { ApiClient } from '../support/admin/api-client.ts'
 import { whyNoChromium } from '../support/pages/browser.ts'
-import { startCrowdedNode } from '../support/piko/crowded-node.ts'
+import { startNodeWithEndpoints } from '../support/piko/node-with-endpoints.ts'
 import { openDashboard } from '../support/pages/dashboard-page.ts'
 import { send } from '../support/http/http-client.ts'
 import { HttpService } from '../support/http/http-service.ts'
@@ -34,7 +34,7 @@ test('HTML in an endpoint name is escaped on every page', async () => {
 
 test('with 10,000 endpoints, the list loads 40 rows and searches on the server', async () => {
   const node = await startServer()
-  await startCrowdedNode(node.addresses.gossip, 10_000)
+  await startNodeWithEndpoints(node.addresses.gossip, 10_000)
   const url = `http://127.0.0.1:${node.addresses.admin.port}/ui/#/endpoints`
   const { page } = await openDashboard(url)
   await page.getByText('10,000 endpoints').waitFor()
@@ -42,7 +42,7 @@ test('with 10,000 endpoints, the list loads 40 rows and searches on the server',
 
   await page.getByRole('searchbox').fill('DEVICE-4242')
   await page.getByText('1 endpoint', { exact: true }).waitFor()
-  expect(await page.locator('tbody tr').allInnerTexts()).toEqual([expect.stringContaining('crowd')])
+  expect(await page.locator('tbody tr').allInnerTexts()).toEqual([expect.stringContaining('large')])
 })
 
 test('the endpoint page can disconnect a tunnel, and block and unblock the endpoint', async () => {

@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { WebSocketServer } from 'ws'
 import { openPage, whyNoChromium } from '../support/pages/browser.ts'
 import { HttpService } from '../support/http/http-service.ts'
-import { LoginScene } from '../support/auth/login-scene.ts'
+import { LoginFixture } from '../support/auth/login-fixture.ts'
 import { startAgentOf } from '../support/piko/piko.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
@@ -41,8 +41,8 @@ test('with path routing on one host, a Vite app calls its API and hot-reloads, a
     { host, path: '/api', endpoint: 'api', strip_path: true, share_origin: true },
     { host, path: '/wiki', endpoint: 'wiki', strip_path: true },
   ]
-  const scene = await LoginScene.start()
-  const { addresses, log } = await scene.startNode({ proxy: { hosts } })
+  const fixture = await LoginFixture.start()
+  const { addresses, log } = await fixture.startNode({ proxy: { hosts } })
   const web = vite.httpServer?.address() as AddressInfo
   await startAgentOf(addresses.upstream, web, { endpointIds: ['web'] })
   await startAgentOf(addresses.upstream, api, { endpointIds: ['api'] })
@@ -51,14 +51,14 @@ test('with path routing on one host, a Vite app calls its API and hot-reloads, a
   const page = await openPage()
   const sees = async (name: string) => page.getByRole('heading', { name, exact: true }).waitFor()
   const isLive = page.waitForEvent('console', (line) => line.text() === '[vite] connected.')
-  await page.goto(scene.url('app', '/'))
+  await page.goto(fixture.url('app', '/'))
   await Promise.all([sees('first /new/live'), isLive])
   writeFileSync(join(root, 'main.js'), script('second'))
   await sees('second /new/live')
 
-  await page.goto(scene.url('app', '/wiki/a?b'))
+  await page.goto(fixture.url('app', '/wiki/a?b'))
   await page.getByLabel('User').fill('alice')
   await page.getByRole('button', { name: 'Continue' }).click()
   await sees('Hello alice')
-  expect(page.url()).toBe(scene.url('app', '/wiki/a?b'))
+  expect(page.url()).toBe(fixture.url('app', '/wiki/a?b'))
 })

@@ -17,7 +17,7 @@ skipTestsIf(whyNoChromium())
 
 const key = makeSigningKey('HS256')
 
-async function startScene(service) {
+async function startFixture(service) {
   const access = [{ endpoint: 'www', allow: ['public'] }]
   const proxy = { auth: { hmac_secret_key: key.verifier }, links: true, access }
   const node = await startServer([], JSON.stringify({ proxy }))
@@ -45,7 +45,7 @@ test('share links: a link clicked on another site opens a Vite app with hot relo
   const vite = await createServer({ root, server, configFile: false, logLevel: 'silent' })
   onTestFinished(async () => vite.close())
   await vite.listen()
-  const { url, link, revoke } = await startScene(vite.httpServer.address())
+  const { url, link, revoke } = await startFixture(vite.httpServer.address())
   const page = await openPage()
   await page.goto(`http://evil.example:${await startSite()}`)
   await page.setContent(`<a href="${await link('one')}#top">Open</a>`)
@@ -82,7 +82,7 @@ test("share links: a new link bypasses the service worker left by a revoked link
     else response.writeHead(200, { 'content-type': 'text/html' }).end('<h1>live</h1>')
   })
   onTestFinished(async () => service.close())
-  const { url, link, revoke } = await startScene(service)
+  const { url, link, revoke } = await startFixture(service)
   const page = await openPage()
   await page.goto(await link('one'))
   await page.evaluate(`navigator.serviceWorker.register('/sw.js')

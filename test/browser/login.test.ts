@@ -4,7 +4,7 @@ import { formatHostPort } from '#std/host-port.ts'
 import { ApiClient } from '../support/admin/api-client.ts'
 import { openPage, whyNoChromium } from '../support/pages/browser.ts'
 import { openDashboard } from '../support/pages/dashboard-page.ts'
-import { LoginScene } from '../support/auth/login-scene.ts'
+import { LoginFixture } from '../support/auth/login-fixture.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** Logins in a real browser at a real provider. `PIKO_PICTURES=folder` saves what it sees. */
@@ -31,40 +31,40 @@ async function openWebSocket(url: string): Promise<string> {
 }
 
 test('login: a login started on one node completes on another, and the session survives replacing every node', async () => {
-  const scene = await LoginScene.start()
+  const fixture = await LoginFixture.start()
   const page = await openPage()
-  let node = await scene.startNode()
+  let node = await fixture.startNode()
   const replace = async () => {
     const old = node
-    node = await scene.startNode({
+    node = await fixture.startNode({
       flags: ['--cluster.join', formatHostPort(old.addresses.gossip)],
     })
     await old.stop()
   }
-  const url = scene.url('grafana', '/d/1?from=now')
+  const url = fixture.url('grafana', '/d/1?from=now')
   await page.goto(url)
   await replace()
   await enter(page, 'alice')
   await sees(page, 'Hello alice')
   expect(page.url()).toBe(url)
   expect(await page.evaluate('document.cookie')).toBe('')
-  scene.provider.isDown = true
+  fixture.provider.isDown = true
   await replace()
   await page.reload()
   await sees(page, 'Hello alice')
-  expect((await page.goto(scene.url('wiki')))?.status()).toBe(503)
+  expect((await page.goto(fixture.url('wiki')))?.status()).toBe(503)
   await sees(page, 'Sign-in not available')
 })
 
 test('login: two tabs can log in concurrently, and abandoned attempts leave only one cookie', async () => {
-  const scene = await LoginScene.start()
-  await scene.startNode()
+  const fixture = await LoginFixture.start()
+  await fixture.startNode()
   const first = await openPage()
   const tabs = [first, await first.context().newPage()]
-  const urls = ['/one', '/two'].map((path) => scene.url('wiki', path))
+  const urls = ['/one', '/two'].map((path) => fixture.url('wiki', path))
   await Promise.all(tabs.map(async (tab, i) => tab.goto(urls[i])))
   const abandoned = await first.context().newPage()
-  for (let i = 0; i < 3; i++) await abandoned.goto(scene.url('wiki'))
+  for (let i = 0; i < 3; i++) await abandoned.goto(fixture.url('wiki'))
   const cookies = await first.context().cookies()
   expect(cookies.filter(({ name }) => name.includes('piko'))).toHaveLength(1)
   for (const tab of tabs) {
@@ -75,14 +75,14 @@ test('login: two tabs can log in concurrently, and abandoned attempts leave only
 })
 
 test('login: denies a user in the wrong group and requests from a sibling endpoint; logout and revocation end the session', async () => {
-  const scene = await LoginScene.start()
-  const node = await scene.startNode()
+  const fixture = await LoginFixture.start()
+  const node = await fixture.startNode()
   const page = await openPage()
-  const url = scene.url('grafana', '/')
+  const url = fixture.url('grafana', '/')
   await page.goto(url)
   await enter(page, 'bob')
   await sees(page, 'Access denied')
-  expect(scene.service.requests).toEqual([])
+  expect(fixture.service.requests).toEqual([])
   await page.getByRole('link', { name: 'Sign out' }).click()
   await sees(page, 'Signed out')
   await page.getByRole('link', { name: 'Sign in again' }).click()
@@ -90,13 +90,13 @@ test('login: denies a user in the wrong group and requests from a sibling endpoi
   await sees(page, 'Hello alice')
 
   const sibling = await page.context().newPage()
-  await sibling.goto(scene.url('www'))
+  await sibling.goto(fixture.url('www'))
   const post = async (to) => {
     await fetch(to, { method: 'POST', mode: 'no-cors', credentials: 'include' }).catch(() => {})
   }
   await sibling.evaluate(post, `${url}sibling`)
   await page.evaluate(post, `${url}own`)
-  const posts = scene.service.requests.filter(({ method }) => method === 'POST')
+  const posts = fixture.service.requests.filter(({ method }) => method === 'POST')
   expect(posts.map((request) => request.url)).toEqual(['/own'])
   const webSocket = url.replace('http', 'ws')
   expect(await sibling.evaluate(openWebSocket, webSocket)).toBe('refused')
@@ -118,8 +118,8 @@ const WORKERS = {
 
 /** Alice is logged in to an app whose worker responds to navigations with `response`. */
 async function openApp(response: string, access?: object[]) {
-  const scene = await LoginScene.start()
-  scene.scripts.set(
+  const fixture = await LoginFixture.start()
+  fixture.scripts.set(
     '/sw.js',
     `oninstall = () => skipWaiting()
     onfetch = (event) => {
@@ -127,27 +127,27 @@ async function openApp(response: string, access?: object[]) {
       if (request.mode === 'navigate') event.respondWith(${response})
     }`,
   )
-  await scene.startNode({ access })
+  await fixture.startNode({ access })
   const page = await openPage()
-  await page.goto(scene.url('wiki'))
+  await page.goto(fixture.url('wiki'))
   await enter(page, 'alice')
   await sees(page, 'Hello alice')
   await page.evaluate(`localStorage.draft = 'kept'
     navigator.serviceWorker.register('/sw.js')
     navigator.serviceWorker.ready.then(() => {})`)
-  return { scene, page }
+  return { fixture, page }
 }
 
 test.each(Object.entries(WORKERS))(
   'login: an app whose service worker %s returns to its URL after login',
   async (_, response) => {
     // The worker stays in place, as its script needs no login.
-    const { scene, page } = await openApp(response, [
+    const { fixture, page } = await openApp(response, [
       { endpoint: 'wiki', path: '/sw.js', allow: ['public'] },
       { endpoint: 'wiki', allow: ['login'] },
     ])
     await page.context().clearCookies()
-    const url = scene.url('wiki', '/page?a=%20b&c')
+    const url = fixture.url('wiki', '/page?a=%20b&c')
     await page.goto(url, { waitUntil: 'commit' })
     await enter(page, 'bob')
     await sees(page, 'Hello bob')
@@ -158,9 +158,9 @@ test.each(Object.entries(WORKERS))(
 
 test('login: an app whose service worker serves every page returns to its URL after login and keeps localStorage', async () => {
   const shell = "new Response('<h1>Shell</h1>', { headers: { 'content-type': 'text/html' } })"
-  const { scene, page } = await openApp(shell)
+  const { fixture, page } = await openApp(shell)
   await page.context().clearCookies()
-  const url = scene.url('wiki', '/page#part')
+  const url = fixture.url('wiki', '/page#part')
   await page.goto(url, { waitUntil: 'commit' })
   await enter(page, 'bob')
   await sees(page, 'Hello bob')
@@ -180,20 +180,20 @@ test('login: an app whose service worker serves every page returns to its URL af
   await page.goto(refresh.replace('0; url=', ''))
   await enter(page, 'alice')
   await sees(page, 'Hello alice')
-  expect(page.url()).toBe(scene.url('wiki', '/next'))
+  expect(page.url()).toBe(fixture.url('wiki', '/next'))
 })
 
 test('login: submitting a form without a session shows a page with a sign-in link', async () => {
-  const { scene, page } = await openApp('fetch(request)', [
+  const { fixture, page } = await openApp('fetch(request)', [
     { endpoint: 'wiki', path: '/sw.js', allow: ['public'] },
     { endpoint: 'wiki', allow: ['login'] },
   ])
-  const url = scene.url('wiki', '/edit?page=1')
+  const url = fixture.url('wiki', '/edit?page=1')
   await page.goto(url)
   await page.context().clearCookies()
   expect(await page.evaluate("fetch('/api').then((response) => response.json())")).toEqual({
     error: 'login required',
-    login_url: scene.url('wiki', '/_piko/login'),
+    login_url: fixture.url('wiki', '/_piko/login'),
   })
   const stateOfNewWorker = `navigator.serviceWorker.register('/new/sw.js').then(({ installing }) =>
     new Promise((resolve) => (installing.onstatechange = () => resolve(installing.state))))`
@@ -208,15 +208,15 @@ test('login: submitting a form without a session shows a page with a sign-in lin
 })
 
 test('login: after logout, removing prompt and max_age from the IdP URL does not skip reauthentication', async () => {
-  const scene = await LoginScene.start()
-  await scene.startNode()
+  const fixture = await LoginFixture.start()
+  await fixture.startNode()
   const page = await openPage()
-  await page.goto(scene.url('wiki'))
+  await page.goto(fixture.url('wiki'))
   await enter(page, 'alice')
   await sees(page, 'Hello alice')
-  await page.goto(scene.url('wiki', '/_piko/logout'))
+  await page.goto(fixture.url('wiki', '/_piko/logout'))
   const asked = page.waitForRequest(/max_age/)
-  await page.goto(scene.url('wiki'))
+  await page.goto(fixture.url('wiki'))
   await page.goto((await asked).url().replaceAll(/&(prompt|max_age)=\w+/g, ''))
   await sees(page, 'Sign in again')
   expect(await page.locator('small').innerText()).toContain('auth_time')
@@ -226,10 +226,10 @@ test('login: after logout, removing prompt and max_age from the IdP URL does not
 })
 
 test('admin.login: the dashboard signs in, returns to the requested page, and signs out', async () => {
-  const scene = await LoginScene.start()
-  await scene.startNode({ admin: { login: scene.adminLogin } })
-  scene.provider.users.carol = { groups: ['guests'] }
-  const dashboard = await openDashboard(`${scene.adminUrl}/ui/#/endpoints`)
+  const fixture = await LoginFixture.start()
+  await fixture.startNode({ admin: { login: fixture.adminLogin } })
+  fixture.provider.users.carol = { groups: ['guests'] }
+  const dashboard = await openDashboard(`${fixture.adminUrl}/ui/#/endpoints`)
   const { page } = dashboard
   const signIn = async (user: string) => {
     await page.getByRole('button', { name: 'Continue with single sign-on' }).click()
@@ -250,5 +250,5 @@ test('admin.login: the dashboard signs in, returns to the requested page, and si
   await signOut()
   await signIn('carol')
   await page.getByText('You are signed in as carol').waitFor()
-  expect(dashboard.faults.filter((fault) => !fault.includes(scene.provider.issuer))).toEqual([])
+  expect(dashboard.faults.filter((fault) => !fault.includes(fixture.provider.issuer))).toEqual([])
 })

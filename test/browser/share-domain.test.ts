@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { LoginScene } from '../support/auth/login-scene.ts'
+import { LoginFixture } from '../support/auth/login-fixture.ts'
 import { openPage, startSite, whyNoChromium } from '../support/pages/browser.ts'
 import { startAgent } from '../support/piko/piko.ts'
 import { runPiko } from '../support/piko/run-piko.ts'
@@ -15,16 +15,16 @@ const createToken = async (flags) =>
   (await runPiko(`token create --key ${KEY} ${flags}`)).stdout.trim()
 
 async function startShare(flags, access) {
-  const scene = await LoginScene.start()
+  const fixture = await LoginFixture.start()
   const auth = { hmac_secret_key: KEY }
-  const node = await scene.startNode({
+  const node = await fixture.startNode({
     access: [{ endpoint: 'www', allow: ['public'] }, access],
     proxy: { auth, links: true },
     flags,
   })
-  await startAgent(node.addresses.upstream, scene.service, { endpointId: SHARE })
+  await startAgent(node.addresses.upstream, fixture.service, { endpointId: SHARE })
   await node.log.logged('upstream connected', 4)
-  return { scene, url: `http://${SHARE}.shares.localhost:${scene.proxy.port}/` }
+  return { fixture, url: `http://${SHARE}.shares.localhost:${fixture.proxy.port}/` }
 }
 
 test.each([
@@ -33,20 +33,20 @@ test.each([
 ])(
   "a share's access to production cookies, %s a share domain",
   async (_, flags, atShare, atProduction) => {
-    const { scene, url } = await startShare(flags, { endpoint: SHARE, allow: ['public'] })
+    const { fixture, url } = await startShare(flags, { endpoint: SHARE, allow: ['public'] })
     const page = await openPage()
     const received = new Map()
-    scene.service.server.on('request', (request) => {
+    fixture.service.server.on('request', (request) => {
       if (request.url !== '/favicon.ico')
         received.set(request.headers.host.split('.')[0], request.headers.cookie)
     })
-    await page.goto(scene.url('www', '/?set-cookie=company=1;Domain=piko.localhost'))
+    await page.goto(fixture.url('www', '/?set-cookie=company=1;Domain=piko.localhost'))
     const query = '?set-cookie=header=1;Domain=piko.localhost'
-    const oldUrl = await page.goto(scene.url(SHARE, `/${query}`))
+    const oldUrl = await page.goto(fixture.url(SHARE, `/${query}`))
     expect(oldUrl.status()).toBe(flags.length > 0 ? 421 : 200)
     if (flags.length > 0) await page.goto(url + query)
     await page.evaluate('document.cookie = "script=1;Domain=piko.localhost"')
-    await page.goto(scene.url('www'))
+    await page.goto(fixture.url('www'))
     expect(Object.fromEntries(received)).toStrictEqual({ [SHARE]: atShare, www: atProduction })
   },
 )

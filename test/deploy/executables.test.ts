@@ -10,8 +10,8 @@ import { get } from './requests.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 const { PIKO_ARTEFACTS: artefacts } = process.env
-const obstacle = artefacts === undefined ? 'there is no release (make test-deploy)' : undefined
-skipTestsIf(obstacle)
+const skipReason = artefacts === undefined ? 'there is no release (make test-deploy)' : undefined
+skipTestsIf(skipReason)
 
 const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
 

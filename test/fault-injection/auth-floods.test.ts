@@ -14,10 +14,10 @@ import { dialPort, ENDPOINT, startAgent, startServer } from '../support/piko/pik
 import { makeSigningKey, publicJwk, secondsFromNow, signToken } from '../support/auth/token-keys.ts'
 import type { HostPort } from '#std/host-port.ts'
 
-/** Strangers with bad tokens, at every port, and what others notice of them. */
+/** Floods of invalid tokens at every port, and their effect on other clients. */
 
 const key = makeSigningKey('RS256')
-const STRANGER = '127.0.0.2'
+const ATTACKER_IP = '127.0.0.2'
 const OPEN_METRICS = '--admin.open-metrics=true'
 
 /** Looks like one, and costs a signature to find out. */
@@ -73,7 +73,7 @@ interface FloodOptions {
   readonly fields?: string
 }
 
-/** Strangers on many connections, each with a bad token at any time. */
+/** Attackers on many connections, each with a bad token at any time. */
 class Flood {
   /** Each way in which they were answered. */
   readonly answers = new Set<string>()
@@ -193,7 +193,7 @@ const requestWith = (token: string, path = '/', fields = '') =>
   `Authorization: Bearer ${token}\r\n${fields}\r\n`
 
 /** A connection whose answers are dropped; gone with the test. */
-async function connectFrom({ port }: HostPort, localAddress = STRANGER): Promise<Socket> {
+async function connectFrom({ port }: HostPort, localAddress = ATTACKER_IP): Promise<Socket> {
   const socket = connect({ host: '127.0.0.1', port, localAddress })
   socket.on('error', () => {})
   socket.resume()
@@ -240,11 +240,11 @@ test('unusable keys in a JWKS are skipped without a 500, and the remaining keys 
   const server = await KeyServer.start()
   const empty = { kty: 'oct', kid: 'empty', k: '' }
   server.say(JSON.stringify({ keys: [empty, publicJwk(key)] }))
-  const stranger = await signToken(makeSigningKey('HS256'), {}, 'empty')
+  const forged = await signToken(makeSigningKey('HS256'), {}, 'empty')
   for (const [name, port, asked, success] of await doors(
     onAllPorts('jwks.endpoint', server.url.href),
   )) {
-    const bad = await tryAccess(port, { ...asked, fields: bearer(stranger) })
+    const bad = await tryAccess(port, { ...asked, fields: bearer(forged) })
     const good = await tryAccess(port, { ...asked, fields: bearer(await goodToken()) })
     expect([name, bad.status, good.status]).toEqual([name, 401, success])
   }

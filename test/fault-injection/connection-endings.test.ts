@@ -33,7 +33,7 @@ const CLOSED = expect.stringMatching(/^(end|reset)$/)
 const reset = (reason?) => ({ client: 'reset', service: 'reset', reason })
 const afterTimeout = (ending) => ({ ...ending, waitsForTimeout: true })
 
-/** The party, how it goes, and the ending through `piko forward` and of a WebSocket. */
+/** The component, how it stops, and how a `piko forward` connection and a WebSocket then end. */
 const ENDINGS = [
   ['client', 'closes', { service: 'end' }],
   ['client', 'resets', { service: 'reset' }],
@@ -60,9 +60,9 @@ const ENDINGS = [
   ['owner', 'is forced to exit', RESUMED],
   ['owner', 'is killed', RESUMED],
   ['owner', 'goes silent', RESUMED],
-].map(([party, way, forwarded, webSocket = forwarded], id) => ({
+].map(([component, way, forwarded, webSocket = forwarded], id) => ({
   id,
-  party,
+  component,
   way,
   forwarded,
   webSocket,
@@ -116,14 +116,14 @@ const WAYS = {
 const graceFlag = (way) => `--grace-period=${way === 'is forced to exit' ? LONG : '1s'}`
 
 /** Returns the nodes of a row. A node that the row takes away is started for it. */
-async function prepareNodes({ id, party, way }) {
+async function prepareNodes({ id, component, way }) {
   const nodes = { entry: shared.entry, owner: shared.owner, victims: [] }
-  if (party !== 'entry node' && party !== 'owner') return nodes
+  if (component !== 'entry node' && component !== 'owner') return nodes
   const flags = [...NODE_FLAGS, shared.join, '--workers=2', graceFlag(way)]
   const node = await startNodeProcess(`victim-${id}`, flags)
   const victim = { program: node.program, workers: await workersOf(node) }
   onTestFinished(() => signal(victim, 'SIGKILL'))
-  return { ...nodes, [party === 'owner' ? 'owner' : 'entry']: node, victims: [victim] }
+  return { ...nodes, [component === 'owner' ? 'owner' : 'entry']: node, victims: [victim] }
 }
 
 async function connectFlags(getAddress, sub) {
@@ -131,14 +131,14 @@ async function connectFlags(getAddress, sub) {
   return [...tls.connectFlags(balancer), `--connect.token=${await signToken(KEY, { sub })}`]
 }
 
-async function startEndpoint({ party, way }, nodes, { endpointId, waitsForTimeout }) {
+async function startEndpoint({ component, way }, nodes, { endpointId, waitsForTimeout }) {
   const service = await RawService.start()
   cleanUp(async () => service.close())
   const flags = [
     ...(await connectFlags(() => nodes.owner.upstream, `agent-${endpointId}`)),
     `--stream.outage-timeout=${waitsForTimeout ? '1s' : LONG}`,
   ]
-  if (party.startsWith('agent') && way in WAYS) {
+  if (component.startsWith('agent') && way in WAYS) {
     const args = ['agent', 'tcp', endpointId, `${service.port}`, '--connect.tunnels=1']
     const program = new RunningProgram([BUNDLE, ...args, ...flags, graceFlag(way)])
     nodes.victims.push({ program })
@@ -146,10 +146,10 @@ async function startEndpoint({ party, way }, nodes, { endpointId, waitsForTimeou
   return { service, flags }
 }
 
-async function connectForward({ party }, nodes, endpointId) {
+async function connectForward({ component }, nodes, endpointId) {
   const flags = await connectFlags(() => nodes.entry.proxy, `client-${endpointId}`)
   let forward
-  if (party === 'forward') {
+  if (component === 'forward') {
     const program = new RunningProgram([BUNDLE, 'forward', 'tcp', '0', endpointId, ...flags])
     const [, port] = await program.line(/"addr":"127\.0\.0\.1:(\d+)/)
     nodes.victims.push({ program })
@@ -210,21 +210,21 @@ async function openConnection(row, nodes, kind) {
   }
   const connection = { ...ends, server: latest.server, ending, endpointId }
   await exchange(connection)
-  if (row.party === 'agent with a replica')
+  if (row.component === 'agent with a replica')
     await startTcpAgent(nodes.owner.upstream, service, { endpointId, flags })
   return connection
 }
 
-async function takeAway({ party, way }, nodes, connections) {
+async function takeAway({ component, way }, nodes, connections) {
   // Agents and `piko forward` reconnect to the nodes that remain.
   Object.assign(nodes, { entry: shared.entry, owner: shared.owner })
   await Promise.all(nodes.victims.map(async (victim) => WAYS[way](victim)))
   const api = new ApiClient({ addresses: shared.entry })
   for (const { client, server, endpointId: id } of connections) {
-    const wire = party === 'client' ? client : server
+    const wire = component === 'client' ? client : server
     if (way === 'closes') wire.finish()
     if (way === 'resets') wire.reset()
-    if (way === 'is revoked') await api.get('revokeTokens', { body: { sub: `${party}-${id}` } })
+    if (way === 'is revoked') await api.get('revokeTokens', { body: { sub: `${component}-${id}` } })
     if (way === 'is blocked') await api.get('blockEndpoint', { params: { id } })
   }
 }
@@ -241,7 +241,7 @@ async function expectEnding(connection) {
   expect(reason).toMatch(ending.reason)
 }
 
-test.each(ENDINGS)('both ends learn what the manual says when the $party $way', async (row) => {
+test.each(ENDINGS)('both ends learn what the manual says when the $component $way', async (row) => {
   const nodes = await prepareNodes(row)
   const kinds = ['forwarded', 'webSocket'].filter((kind) => row[kind] !== null)
   const connections = await Promise.all(kinds.map(async (kind) => openConnection(row, nodes, kind)))

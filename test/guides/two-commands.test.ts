@@ -27,12 +27,12 @@ test(
     await shell.until(clientToken)
     await shell.until(curl, 'hello')
 
-    const stranger = `curl -sSL -o /dev/null -w '%{http_code} %{scheme}' http://my-app.${DOMAIN}`
-    expect((await shell.run(stranger)).output).toBe('401 HTTPS')
+    const anonymous = `curl -sSL -o /dev/null -w '%{http_code} %{scheme}' http://my-app.${DOMAIN}`
+    expect((await shell.run(anonymous)).output).toBe('401 HTTPS')
     const list = 'piko certificate list'
     expect((await shell.run(list)).output).toMatch(/^my-app\.piko\.example\.com +valid /m)
     await shell.until(open, 'my-app')
-    await shell.until(stranger, '200 HTTPS')
+    await shell.until(anonymous, '200 HTTPS')
 
     // A tenant without a domain has no host name of its own, and must not need a certificate.
     await shell.until('piko tenant create acme')

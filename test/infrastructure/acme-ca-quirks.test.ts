@@ -32,7 +32,7 @@ beforeAll(async () => {
 })
 
 /** A node that wants one certificate, and what a habit may do to it. */
-class Scene {
+class Fixture {
   /** The errors that the list has shown. */
   readonly causes = []
   private readonly folder = makeStateDir()
@@ -110,17 +110,17 @@ const processing = () => ({ status: 'processing', certificate: undefined })
 const times = (length, cause) => Array.from({ length }, () => cause)
 
 /**
- * `habit` gets the scene, and what an interceptor gets. `causes` are the errors of the attempts
+ * `habit` gets the fixture, and what an interceptor gets. `causes` are the errors of the attempts
  * that fail. `shows` is the end, which is a valid certificate by default.
  */
 const HABITS = {
   'is still issuing while the node restarts': {
     habit: async (_, { resource }, pass) =>
       resource === 'finalize-order' ? changed(await pass(), processing, '600') : pass(),
-    meanwhile: async (scene) => {
+    meanwhile: async (fixture) => {
       await vi.waitUntil(() => count('finalize-order') === 1, SLOWLY)
-      await scene.node.stop()
-      await scene.start()
+      await fixture.node.stop()
+      await fixture.start()
     },
     orders: 1,
   },
@@ -174,16 +174,16 @@ const HABITS = {
     orders: 2,
   },
   'deactivates the account': {
-    habit: async (scene, { resource }, pass) => {
-      if (resource === 'authZ' && isFirstOrder()) await scene.deactivateAccount()
+    habit: async (fixture, { resource }, pass) => {
+      if (resource === 'authZ' && isFirstOrder()) await fixture.deactivateAccount()
       return pass()
     },
     orders: 2,
     accounts: 2,
   },
   'deactivates every account': {
-    habit: async (scene, { resource }, pass) => {
-      if (resource === 'order-plz') await scene.deactivateAccount().catch(() => {})
+    habit: async (fixture, { resource }, pass) => {
+      if (resource === 'order-plz') await fixture.deactivateAccount().catch(() => {})
       return pass()
     },
     causes: [
@@ -204,9 +204,9 @@ const HABITS = {
     orders: 0,
   },
   'is down while the operator replaces the account': {
-    habit: async (scene, { resource }, pass) => {
+    habit: async (fixture, { resource }, pass) => {
       if (resource !== 'authZ' || !isFirstOrder()) return pass()
-      expect(await scene.authority.replaceAccount(signal)).toBe(scene.account.url)
+      expect(await fixture.authority.replaceAccount(signal)).toBe(fixture.account.url)
       return outage()
     },
     causes: [/back soon/],
@@ -218,10 +218,10 @@ const HABITS = {
     },
   },
   'revokes a new certificate': {
-    habit: async (scene, { resource }, pass) => {
+    habit: async (fixture, { resource }, pass) => {
       if (!isAdvice(resource) || !isFirstOrder()) return pass()
-      const { chain, key } = scene.records.get(CERTIFICATE_RECORD, NAME).value
-      await (await scene.authority.getClient()).revoke(chain, key, 0, signal)
+      const { chain, key } = fixture.records.get(CERTIFICATE_RECORD, NAME).value
+      await (await fixture.authority.getClient()).revoke(chain, key, 0, signal)
       return pass()
     },
     issued: 2,
@@ -251,22 +251,22 @@ const HABITS = {
 
 test.each(Object.entries(HABITS))('a node copes with a CA that %s', async (_, row) => {
   const { habit, causes = [], shows = {}, issued = 1, orders, accounts = 1 } = row
-  const scene = new Scene()
+  const fixture = new Fixture()
   pebble.requests.length = 0
   pebble.orders.length = 0
-  pebble.intercept = (request, pass) => habit(scene, request, pass)
-  await scene.start()
-  await row.meanwhile?.(scene)
+  pebble.intercept = (request, pass) => habit(fixture, request, pass)
+  await fixture.start()
+  await row.meanwhile?.(fixture)
   const stays = shows.state === 'failing'
-  await scene.fails(causes.length, { stays })
-  if (!stays) await scene.node.log.logged('certificate issued', issued)
+  await fixture.fails(causes.length, { stays })
+  if (!stays) await fixture.node.log.logged('certificate issued', issued)
   await vi.waitFor(async () => {
     const certificates = [{ name: NAME, state: 'valid', ...shows }]
-    expect(await scene.list()).toMatchObject({ account_url: scene.account.url, certificates })
+    expect(await fixture.list()).toMatchObject({ account_url: fixture.account.url, certificates })
   }, SLOWLY)
-  expect(scene.causes).toEqual(causes.map((cause) => expect.stringMatching(cause)))
+  expect(fixture.causes).toEqual(causes.map((cause) => expect.stringMatching(cause)))
   expect(pebble.orderCount()).toBe(orders)
   const created = pebble.requests.filter(({ payload }) => payload?.termsOfServiceAgreed)
   expect(created).toHaveLength(accounts)
-  row.check?.(scene)
+  row.check?.(fixture)
 })

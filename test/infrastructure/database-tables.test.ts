@@ -68,10 +68,10 @@ test('the tables stay usable across a cluster secret rotation, and another clust
   await first.put(BLOCK, 'orders', {})
   await first.close()
   for (const secrets of ['b', ' ']) {
-    const stranger = await load(postgres.url, secrets)
-    await expect(stranger.put(BLOCK, 'users', {})).rejects.toThrow('another cluster.secret')
-    expect(keysOf(stranger, BLOCK)).toEqual([])
-    await stranger.close()
+    const otherCluster = await load(postgres.url, secrets)
+    await expect(otherCluster.put(BLOCK, 'users', {})).rejects.toThrow('another cluster.secret')
+    expect(keysOf(otherCluster, BLOCK)).toEqual([])
+    await otherCluster.close()
   }
   for (const secrets of ['ab', 'ba', 'b']) {
     const rotated = await load(postgres.url, secrets)
@@ -279,12 +279,12 @@ test("a dump can be restored into a new database, but by default not into anothe
   expect(await postgres.tool('psql', '-Xq1', copy, '-f', dump)).not.toContain('ERROR')
   expect(keysOf(await load(copy), BLOCK)).toEqual(['orders'])
 
-  const stranger = await load(other, 'b')
+  const otherCluster = await load(other, 'b')
   const output = await postgres.tool('psql', '-Xq', other, '-f', dump)
-  await stranger.put(BLOCK, 'users', {})
-  expect(keysOf(stranger, BLOCK)).toEqual(['users'])
+  await otherCluster.put(BLOCK, 'users', {})
+  expect(keysOf(otherCluster, BLOCK)).toEqual(['users'])
   await postgres.tool('psql', '-Xq', other, '-c', /session with: (.*)/.exec(output)[1], '-f', dump)
-  await eventually(() => expect(keysOf(stranger, BLOCK)).toEqual(['orders', 'users']))
+  await eventually(() => expect(keysOf(otherCluster, BLOCK)).toEqual(['orders', 'users']))
   await expect((await load(other)).put(BLOCK, 'x', {})).rejects.toThrow('another cluster')
 })
 

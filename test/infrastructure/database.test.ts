@@ -112,7 +112,7 @@ async function outcomeOf(url: string): Promise<string> {
 }
 
 test('sslmode and the other TLS parameters behave as they do in psql', async () => {
-  const [authority, stranger] = [new TestCa(), new TestCa('Another CA')]
+  const [authority, otherCa] = [new TestCa(), new TestCa('Another CA')]
   const [plain, right, misnamed] = await Promise.all([
     startPostgres(),
     startPostgres(authority.issue({ names: ['IP:127.0.0.1'] })),
@@ -133,7 +133,7 @@ test('sslmode and the other TLS parameters behave as they do in psql', async () 
     [right, '', /^TLS$/],
     [right, 'sslmode=disable', /no encryption/],
     [right, 'sslmode=require', /^TLS$/],
-    [right, `sslmode=require&sslrootcert=${stranger.cert}`, /unable to get local issuer/],
+    [right, `sslmode=require&sslrootcert=${otherCa.cert}`, /unable to get local issuer/],
     [right, 'sslmode=verify-full', /unable to get local issuer/],
     [right, 'sslrootcert=system', /unable to get local issuer/],
     [right, `sslmode=verify-full&${root}`, /^TLS$/],

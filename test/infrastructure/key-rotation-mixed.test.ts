@@ -6,7 +6,7 @@ import { signToken } from '../support/auth/token-keys.ts'
 import { dialPort, ENDPOINT, settingsFile } from '../support/piko/piko.ts'
 import { whyNoPreviousRelease } from '../support/piko/previous-release.ts'
 import { RunningProgram } from '../support/piko/running-program.ts'
-import { expectEcho, NEW_KEY, OLD_KEY, startTenantScene } from '../support/piko/tenant-scene.ts'
+import { expectEcho, NEW_KEY, OLD_KEY, startTenantFixture } from '../support/piko/tenant-fixture.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 skipTestsIf(whyNoPreviousRelease())
@@ -16,7 +16,7 @@ test.each(releases().filter(({ version }) => ['0.5.0', '0.6.0'].includes(version
   async ({ commit }) => {
     const build = await Build.of(commit)
     onTestFinished(() => build.remove())
-    const { entry, agent, service, trust } = await startTenantScene()
+    const { entry, agent, service, trust } = await startTenantFixture()
     await agent.stop()
     const start = (command, { port }, tokenFile) => {
       const flags = `--connect.url=http://127.0.0.1:${port} --connect.tenant-id=acme`

@@ -9,7 +9,7 @@ import { whyNoPreviousRelease } from '../support/piko/previous-release.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import { makeSigningKey, signToken } from '../support/auth/token-keys.ts'
 
-/** A link is handed to strangers, so a node that knows no links must not take it for a token. */
+/** Share links go to untrusted users, so a node without link support must reject them as tokens. */
 
 skipTestsIf(whyNoPreviousRelease())
 

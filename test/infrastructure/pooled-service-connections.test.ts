@@ -10,7 +10,7 @@ import { startHaproxy, startNginx, whyNoProgram } from '../support/servers/other
 import { ENDPOINT, startAgent, startServer } from '../support/piko/piko.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
-/** What a stranger does at a real server with HTTP/2 costs other clients nothing. */
+/** One client's requests to a real HTTP/2 server do not affect other clients. */
 
 const authority = new TestCa()
 const { cert, key } = authority.issue()
@@ -72,7 +72,7 @@ const GRPC = { 'content-type': 'application/grpc' }
 const MANY = Object.fromEntries(Array.from({ length: 250 }, (_, i) => [`x-${i}`, 'a']))
 const TRAILERS = { trailers: { 'x-sum': '7' } }
 
-const STRANGERS = {
+const DISRUPTIVE_REQUESTS = {
   'a cookie of 20 kB': async (session) => post(session, { ...SHORT, cookie: 'Zq7X'.repeat(5_000) }),
   '250 headers': async (session) => post(session, { ...SHORT, ...MANY }),
   trailers: async (session) => post(session, SHORT, TRAILERS),
@@ -87,14 +87,14 @@ const STRANGERS = {
 describe.each(['nginx', 'haproxy'] as const)('shared HTTP/2 connection to %s', (program) => {
   skipTestsIf(whyNoProgram(program))
 
-  test.each(Object.keys(STRANGERS))(
+  test.each(Object.keys(DISRUPTIVE_REQUESTS))(
     'an in-flight request still completes when another client sends %s',
     async (name) => {
       const { proxy, held, session } = await start(SERVERS[program])
       // A POST, because the agent would send a GET again.
       const other = send(proxy, { method: 'POST', path: '/held', headers: { te: 'trailers' } })
       const [response] = await held
-      await STRANGERS[name](session)
+      await DISRUPTIVE_REQUESTS[name](session)
       response.end('whole')
       expect(String((await other).body)).toBe('whole')
     },

@@ -73,8 +73,8 @@ describe.each([
   ['embedded', onDisks, undefined],
   ['PostgreSQL', inPostgres, whyNoPostgres()],
   ['serializable PostgreSQL behind PgBouncer', behindPooler, whyNoPostgres() ?? whyNoPooler()],
-] as const)('record store backend: %s', (_, storage, obstacle) => {
-  skipTestsIf(obstacle)
+] as const)('record store backend: %s', (_, storage, skipReason) => {
+  skipTestsIf(skipReason)
 
   /** They start together. The clock of the second is behind, that of the third ahead. */
   async function startThree() {

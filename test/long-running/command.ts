@@ -15,7 +15,7 @@ export interface CampaignCommand {
   readonly summary: string
   readonly flags: Readonly<Record<string, FlagSpec>>
   /** Why it cannot run on this machine; undefined when it can. */
-  readonly obstacle?: () => string | undefined
+  readonly findMissingPrerequisite?: () => string | undefined
   /** Prints a report. Returns whether all checks passed. Throws a UsageError. */
   readonly run: (flags: Flags) => Promise<boolean> | boolean
 }

@@ -68,9 +68,9 @@ async function main([name, ...args]: readonly string[]): Promise<number> {
   }
   try {
     const flags = Flags.parse(campaign.flags, args)
-    const obstacle = campaign.obstacle?.()
-    if (obstacle !== undefined) {
-      console.error(`${campaign.name} cannot run here: ${obstacle}`)
+    const missing = campaign.findMissingPrerequisite?.()
+    if (missing !== undefined) {
+      console.error(`${campaign.name} cannot run here: ${missing}`)
       return 1
     }
     return (await campaign.run(flags)) ? 0 : 1

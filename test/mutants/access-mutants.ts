@@ -119,7 +119,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     file: 'src/server/ingress/access/rules/rule-evaluator.ts',
     search: 'return isPlain && ',
     replace: 'return ',
-    why: 'A stranger sends a body or an upgrade to the service by calling it a preflight.',
+    why: 'An attacker sends a body or an upgrade to the service by calling it a preflight.',
     tests: ['src/server/ingress/access/rules/rule-evaluator.test.ts'],
   },
   {

@@ -43,7 +43,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     tests: ['src/server/ingress/access/client-address.test.ts'],
   },
   {
-    name: 'stranger-names-client',
+    name: 'untrusted-peer-names-client',
     file: 'src/server/ingress/access/client-address.ts',
     search: 'isProxy ? joinForwardedFor(headers) : undefined',
     replace: 'joinForwardedFor(headers)',

@@ -219,7 +219,7 @@ export const ENROLLMENT_MUTANTS: readonly Mutant[] = [
     tests: ['test/system/agent/agent-lifecycle.test.ts'],
   },
   {
-    name: 'stranger-approved-by-name',
+    name: 'unknown-agent-approved-by-name',
     file: 'src/server/features/agents/enrollment/agent-operations.ts',
     search: "agent.waiting?.cause === 'forgotten' && fingerprintClause === undefined",
     replace: 'false',

@@ -439,7 +439,7 @@ export const ROUTING_MUTANTS: readonly Mutant[] = [
     tests: ['src/server/proxy/routing/router.test.ts'],
   },
   {
-    name: 'strangers-choose-what-is-recorded',
+    name: 'untrusted-clients-choose-what-is-recorded',
     file: 'src/io/tracing/sampler.ts',
     search: 'clientDisagrees && this.trustedCidrs.includes(clientAddress)',
     replace: 'clientDisagrees',

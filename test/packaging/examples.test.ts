@@ -118,8 +118,8 @@ async function startRedis(): Promise<string> {
 }
 
 test('the redis example gets a PONG from Redis through Piko', async ({ skip }) => {
-  const obstacle = whyNoRedis()
-  if (obstacle !== undefined) skip(obstacle)
+  const skipReason = whyNoRedis()
+  if (skipReason !== undefined) skip(skipReason)
   const path = await startRedis()
   const { url, dialUrl } = await startNode()
   const listener = await listen('my-redis', { url })

@@ -2,13 +2,13 @@ import { afterAll, beforeAll, expect, test } from 'vitest'
 import { runCell } from '../long-running/attack/cell.ts'
 import { FLOODS } from '../long-running/attack/rows.ts'
 import { Services, whyNoServices } from '../long-running/attack/services.ts'
-import { Stage } from '../long-running/attack/stage.ts'
+import { Testbed } from '../long-running/attack/testbed.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** The short form of `npm run attack`: floods do not affect other clients. */
 
-const obstacle = whyNoServices()
-skipTestsIf(obstacle)
+const skipReason = whyNoServices()
+skipTestsIf(skipReason)
 
 /** At full strength. A node that a flood blocks fails the quiet clients, however short this is. */
 const FLOOD_MS = 500
@@ -16,16 +16,16 @@ const FLOOD_MS = 500
 const GROWTH_MAX_BYTES = 128 * 1024 * 1024
 
 let services: Services | undefined
-let stage: Stage | undefined
+let testbed: Testbed | undefined
 
 beforeAll(async () => {
-  if (obstacle !== undefined) return
+  if (skipReason !== undefined) return
   services = await Services.start()
-  stage = await Stage.start(services, 'own')
+  testbed = await Testbed.start(services, 'own')
 }, 180_000)
 
 afterAll(async () => {
-  await stage?.stop()
+  await testbed?.stop()
   services?.stop()
 })
 
@@ -36,7 +36,7 @@ const floods = FLOODS.filter(({ name }) => !name.startsWith('http2-'))
 test.each(floods)(
   'well-behaved clients are still served, with bounded memory growth, during $name',
   async (row) => {
-    const report = await runCell(stage as Stage, row, FLOOD_MS)
+    const report = await runCell(testbed as Testbed, row, FLOOD_MS)
     expect(report.requests).toBeGreaterThan(0)
     expect(report.failures).toEqual([])
     const seconds = Math.min(2, (row.minMs ?? FLOOD_MS) / 1_000)

@@ -42,7 +42,7 @@ async function run(flags: Flags): Promise<boolean> {
   })
   try {
     const first = await cluster.createNode()
-    stock(first.stateDir, flags.number('enrolled'))
+    writeAgentRecords(first.stateDir, flags.number('enrolled'))
     await timeStart(first)
     const second = await cluster.createNode()
     await timeStart(second)
@@ -66,7 +66,7 @@ async function run(flags: Flags): Promise<boolean> {
   }
 }
 
-function stock(folder: string, count: number): void {
+function writeAgentRecords(folder: string, count: number): void {
   const nowMs = Date.now()
   const records = Array.from({ length: count }, (_, i) => {
     const key = `pump-${(i * 7_919) % count}`

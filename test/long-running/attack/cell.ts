@@ -7,15 +7,15 @@ import { Ticker } from '../ticker.ts'
 import { basic, Client } from './client.ts'
 import type { ClientOptions } from './client.ts'
 import { ADDRESSES, USER } from './layout.ts'
-import type { Orders, Tally } from './party.ts'
-import { inTime, QuietClient } from './quiet-client.ts'
+import type { AttackerConfig, Tally } from './attacker.ts'
+import { withTimeout, QuietClient } from './quiet-client.ts'
 import type { Row } from './rows.ts'
-import type { Stage } from './stage.ts'
+import type { Testbed } from './testbed.ts'
 
-/** The longest wait for an answer of the noisy party, for its proof, and for the first route. */
+/** The timeout for an attacker's reply, for a row's minimum counts, and for the first route. */
 const STEP_MAX_MS = 30_000
 
-/** How often the counts are read until they are the proof. They lie in three programs. */
+/** The polling interval for the counters of the attacker, the service and the name server. */
 const TALLY_EVERY_MS = 20
 
 /** The number of requests that compile a path and give its quiet median. */
@@ -23,58 +23,68 @@ const QUIET_REQUESTS = 60
 
 export interface Latency {
   readonly medianMs: number
-  /** The median without a noisy party. */
+  /** The median without an attacker. */
   readonly quietMs: number
 }
 
 export interface CellReport {
   readonly requests: number
-  /** Failed requests, lost tunnels, bans and missing proofs, one line for each. */
+  /** Failed requests, lost tunnels, bans and counts below their minimum, one line for each. */
   readonly failures: readonly string[]
-  /** Of the quiet client of the same endpoint, and of that of another. */
+  /** The latency of the quiet clients of the attacked endpoint and of another endpoint. */
   readonly same: Latency
   readonly other: Latency
-  /** The sum of what the processes of the nodes grew by, at their peaks. */
+  /** The peak memory growth of all node processes, summed. */
   readonly rssGrowthBytes: number
 }
 
-/** Each cell's party has a network of its own, because earlier ones may still be banned. */
+/** Each cell's attacker gets its own subnet, because earlier attackers may still be banned. */
 let cells = 0
 
 /**
- * Runs the noisy party of a row beside two quiet clients: for `ms`, and until it has its proof. So
- * a slow machine makes the cell longer. The quiet clients send all that time and notice a stall.
+ * Runs a row's attacker next to two quiet clients, for at least `ms` and until the row's minimum
+ * counts are reached, so a slow machine takes longer. The quiet clients send requests throughout,
+ * and so detect a stall.
  */
-export async function runCell(stage: Stage, row: Row, ms: number): Promise<CellReport> {
-  const { ports } = stage.services
-  const { noisy, ...quiet } = clientsOf(row, ports[row.door ?? 'proxy'])
-  const quietMs = [await quietMedian(stage, quiet.same), await quietMedian(stage, quiet.other)]
+export async function runCell(testbed: Testbed, row: Row, ms: number): Promise<CellReport> {
+  const { ports } = testbed.services
+  const { noisy, ...quiet } = clientsOf(row, ports[row.entryPort ?? 'proxy'])
+  const quietMs = [await quietMedian(testbed, quiet.same), await quietMedian(testbed, quiet.other)]
   const [same, other] = [new QuietClient(quiet.same), new QuietClient(quiet.other)]
-  const rssGrowthBytes = watchMemory(stage.pids())
-  const party = fork(stage.services.partyProgram, { execArgv: [] })
+  const rssGrowthBytes = watchMemory(testbed.pids())
+  const attacker = fork(testbed.services.attackerProgram, { execArgv: [] })
   const ticker = new Ticker()
   let failures: readonly string[]
   try {
-    await Promise.all([answerOf(party), same.download(stage.services), stage.services.takeTally()])
-    // The quiet clients are to wait for Piko, and not for a core that the party has taken.
-    setPriority(party.pid as number, constants.priority.PRIORITY_BELOW_NORMAL)
+    await Promise.all([
+      answerOf(attacker),
+      same.download(testbed.services),
+      testbed.services.takeTally(),
+    ])
+    // The quiet clients' latency should measure Piko, not CPU contention with the attacker.
+    setPriority(attacker.pid as number, constants.priority.PRIORITY_BELOW_NORMAL)
     same.start(['GET', 'POST'])
     other.start(['GET'])
-    await answerOf(party, { ...noisy, row: row.name, ports } satisfies Orders)
+    await answerOf(attacker, { ...noisy, row: row.name, ports } satisfies AttackerConfig)
     await ticker.after(Math.max(ms, row.minMs ?? 0))
-    const missing = await untilProven(row, { party, stage, ticker })
-    failures = [...((await answerOf(party, 'end')) as string[]), ...missing]
+    const missing = await waitForMinCounts(row, { attacker, testbed, ticker })
+    failures = [...((await answerOf(attacker, 'end')) as string[]), ...missing]
   } catch (error) {
-    failures = [`the noisy party: ${(error as Error).message}`]
+    failures = [`the attacker: ${(error as Error).message}`]
   }
-  // The party stays until then: its end would release the requests that it blocks.
+  // Stop these first: killing the attacker would release the requests that it blocks.
   await Promise.all([same.stop(), other.stop()])
   // The kernel takes a while to close 10,000 sockets, which must not fall into the next cell.
-  if (party.kill('SIGKILL')) await once(party, 'exit')
+  if (attacker.kill('SIGKILL')) await once(attacker, 'exit')
   ticker.stop()
   return {
     requests: same.requests + other.requests,
-    failures: [...(await stage.harmDone()), ...same.failures, ...other.failures, ...failures],
+    failures: [
+      ...(await testbed.collectFailures()),
+      ...same.failures,
+      ...other.failures,
+      ...failures,
+    ],
     same: { medianMs: same.medianMs, quietMs: quietMs[0] as number },
     other: { medianMs: other.medianMs, quietMs: quietMs[1] as number },
     rssGrowthBytes: rssGrowthBytes(),
@@ -91,45 +101,48 @@ function clientsOf({ endpoint = 'go', headers }: Row, port: number) {
   }
 }
 
-/** Waits until the counts reach the row's proof. Returns what is missing if they never do. */
-async function untilProven(
+/** Waits for the row's minimum counts. On timeout, returns those that were not reached. */
+async function waitForMinCounts(
   row: Row,
-  { party, stage, ticker }: { party: ChildProcess; stage: Stage; ticker: Ticker },
+  { attacker, testbed, ticker }: { attacker: ChildProcess; testbed: Testbed; ticker: Ticker },
 ): Promise<string[]> {
   const untilMs = performance.now() + STEP_MAX_MS
   const seen: Record<string, number> = {}
   for (;;) {
-    for (const [what, count] of Object.entries(await stage.services.takeTally())) {
+    for (const [what, count] of Object.entries(await testbed.services.takeTally())) {
       seen[what] = (seen[what] ?? 0) + count
     }
-    const missing = missingProofs(row, { ...((await answerOf(party, 'tally')) as Tally), ...seen })
+    const missing = findMissingCounts(row, {
+      ...((await answerOf(attacker, 'tally')) as Tally),
+      ...seen,
+    })
     if (missing.length === 0 || performance.now() > untilMs) return missing
     await ticker.after(TALLY_EVERY_MS)
   }
 }
 
-function missingProofs({ proof }: Row, tally: Tally): string[] {
-  return Object.entries(proof)
+function findMissingCounts({ minCounts }: Row, tally: Tally): string[] {
+  return Object.entries(minCounts)
     .filter(([what, least]) => (tally[what] ?? 0) < least)
-    .map(([what, least]) => `no proof of noise: ${tally[what] ?? 0} of ${least} ${what}`)
+    .map(([what, least]) => `too little attack traffic: ${tally[what] ?? 0} of ${least} ${what}`)
 }
 
-async function answerOf(party: ChildProcess, message?: string | object): Promise<unknown> {
-  if (message !== undefined) party.send(message)
-  return (await inTime(once(party, 'message'), STEP_MAX_MS))[0]
+async function answerOf(attacker: ChildProcess, message?: string | object): Promise<unknown> {
+  if (message !== undefined) attacker.send(message)
+  return (await withTimeout(once(attacker, 'message'), STEP_MAX_MS))[0]
 }
 
-/** Measured once on a stage, as soon as the endpoint responds. */
-async function quietMedian(stage: Stage, options: ClientOptions): Promise<number> {
+/** The baseline median latency. Measured once per testbed, as soon as the endpoint responds. */
+async function quietMedian(testbed: Testbed, options: ClientOptions): Promise<number> {
   const key = JSON.stringify(options)
-  const known = stage.quietMs.get(key)
+  const known = testbed.quietMs.get(key)
   if (known !== undefined) return known
   const client = new Client(options)
   const durationsMs: number[] = []
   for (const untilMs = performance.now() + STEP_MAX_MS; durationsMs.length < QUIET_REQUESTS;) {
     const sentMs = performance.now()
     try {
-      await inTime(client.exchange())
+      await withTimeout(client.exchange())
       durationsMs.push(performance.now() - sentMs)
     } catch (cause) {
       if (sentMs > untilMs) throw new Error(`${options.endpoint} does not respond`, { cause })
@@ -137,7 +150,7 @@ async function quietMedian(stage: Stage, options: ClientOptions): Promise<number
   }
   client.close()
   const medianMs = durationsMs.toSorted((a, b) => a - b)[QUIET_REQUESTS / 2] as number
-  stage.quietMs.set(key, medianMs)
+  testbed.quietMs.set(key, medianMs)
   return medianMs
 }
 

@@ -5,8 +5,8 @@ import type { CellReport, Latency } from './cell.ts'
 import { ROWS } from './rows.ts'
 import type { Row } from './rows.ts'
 import { Services, whyNoServices } from './services.ts'
-import { Stage, WAYS } from './stage.ts'
-import type { Way } from './stage.ts'
+import { Testbed, WAYS } from './testbed.ts'
+import type { Way } from './testbed.ts'
 
 /** A quiet client's median must stay below the first, or below so many times its quiet median. */
 const MEDIAN_MAX_MS = 50
@@ -21,7 +21,7 @@ export const ATTACK: CampaignCommand = {
     seconds: { value: 'n', help: 'length of the noise in each cell', default: '2' },
     piko: { value: 'program', help: 'runs nodes and agents in place of this checkout' },
   },
-  obstacle: whyNoServices,
+  findMissingPrerequisite: whyNoServices,
   run,
 }
 
@@ -47,25 +47,25 @@ interface ColumnOptions {
 
 /** Returns the number of cells that missed. */
 async function runColumn(services: Services, way: Way, options: ColumnOptions): Promise<number> {
-  let stage: Stage | undefined
+  let testbed: Testbed | undefined
   let missed = 0
   for (const row of options.rows) {
-    if (row.endpoint === 'listed' && services.names.obstacle !== undefined) {
-      console.log(`${line([row.name, way])}  skipped: ${services.names.obstacle}`)
+    if (row.endpoint === 'listed' && services.names.unavailableReason !== undefined) {
+      console.log(`${line([row.name, way])}  skipped: ${services.names.unavailableReason}`)
       continue
     }
-    stage ??= await Stage.start(services, way, options.program)
-    const report = await runCell(stage, row, options.ms)
+    testbed ??= await Testbed.start(services, way, options.program)
+    const report = await runCell(testbed, row, options.ms)
     const misses = missesOf(report)
     console.log(line([row.name, way, ...figuresOf(report), misses.length > 0 ? 'MISS' : 'ok']))
     if (misses.length === 0) continue
     for (const miss of misses) console.log(`    ${miss}`)
     missed += 1
     // A ban or a backlog would make the next cell miss, too.
-    await stage.stop()
-    stage = undefined
+    await testbed.stop()
+    testbed = undefined
   }
-  await stage?.stop()
+  await testbed?.stop()
   return missed
 }
 

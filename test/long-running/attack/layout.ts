@@ -30,7 +30,7 @@ export const PORT_NAMES = [
 
 export type Ports = Readonly<Record<(typeof PORT_NAMES)[number], number>>
 
-/** The addresses that nodes see. Noisy parties are outside of 127.0.0.0/24. */
+/** The addresses that nodes see. Attackers are outside of 127.0.0.0/24. */
 export const ADDRESSES = {
   agent: '127.0.0.2',
   otherAgent: '127.0.0.3',
@@ -41,7 +41,7 @@ export const ADDRESSES = {
 } as const
 
 /**
- * The endpoints that a noisy party shares with a quiet client. The first four are named after their
+ * The endpoints that an attacker shares with a quiet client. The first four are named after their
  * ports. `http1` is Go without HTTP/2, `guarded` asks for a password, and `listed` is a target in
  * the network `network`.
  */

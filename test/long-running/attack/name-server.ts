@@ -5,7 +5,7 @@ import type { RemoteInfo } from 'node:dgram'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Tally } from './party.ts'
+import type { Tally } from './attacker.ts'
 
 /** The only name that resolves, to 127.0.0.1. */
 export const LISTED_NAME = 'listed.test'
@@ -22,7 +22,7 @@ export class NameServer {
   /** The prefix of a command that asks only this server: it gets a mount namespace of its own. */
   readonly prefix: readonly [string, ...string[]]
   /** Why programs cannot use it; undefined when they can. Known after `listen`. */
-  obstacle: string | undefined
+  unavailableReason: string | undefined
   private readonly address = `127.0.${randomInt(1, 255)}.53`
   private readonly socket = createSocket('udp4', (query, from) => this.answer(query, from))
   private readonly ignored = new Set<string>()
@@ -36,11 +36,11 @@ export class NameServer {
   async listen(): Promise<void> {
     const [program, ...args] = this.prefix
     if (spawnSync(program, [...args, 'true']).status !== 0) {
-      this.obstacle = 'a mount namespace needs root and unshare'
+      this.unavailableReason = 'a mount namespace needs root and unshare'
       return
     }
     await once(this.socket.bind(53, this.address), 'listening').catch((error: Error) => {
-      this.obstacle = `no port for a name server: ${error.message}`
+      this.unavailableReason = `no port for a name server: ${error.message}`
     })
   }
 

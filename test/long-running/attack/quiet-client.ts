@@ -8,7 +8,7 @@ const EVERY_MS = 25
 const BODY = Buffer.alloc(20_000)
 
 /** A request that takes longer has failed. */
-const PATIENCE_MS = 5_000
+const REQUEST_TIMEOUT_MS = 5_000
 
 /**
  * A download falls behind while the agent is busy with a flood's TLS handshakes, and catches up
@@ -91,14 +91,17 @@ export class QuietClient {
     action: () => Promise<void>,
     timeoutMs?: number,
   ): Promise<void> {
-    await inTime(action(), timeoutMs).catch(({ message }: Error) => {
+    await withTimeout(action(), timeoutMs).catch(({ message }: Error) => {
       this.failures.push(`${what} of ${this.options.endpoint}: ${message}`)
     })
   }
 }
 
 /** Rejects when the promise is not settled in time. */
-export async function inTime<Result>(promise: Promise<Result>, ms = PATIENCE_MS): Promise<Result> {
+export async function withTimeout<Result>(
+  promise: Promise<Result>,
+  ms = REQUEST_TIMEOUT_MS,
+): Promise<Result> {
   return new Promise((resolve, reject) => {
     const giveUp = () => reject(new Error(`no end within ${ms / 1_000} s`))
     AbortSignal.timeout(ms).addEventListener('abort', giveUp)

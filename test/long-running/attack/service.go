@@ -1,5 +1,5 @@
-// The service of the table of neighbours: service <certificate> <key> <TLS port> <plain port>.
-// It offers HTTP/2 over TLS, and counts what reaches it, as proof that a noisy party was at work.
+// The backend of the attack test: service <certificate> <key> <TLS port> <plain port>.
+// It offers HTTP/2 over TLS, and counts what reaches it, as proof that the attack took place.
 package main
 
 import (

@@ -13,10 +13,10 @@ import type { CertificateFiles } from '../../support/tls/certificates.ts'
 import { ADDRESSES, PORT_NAMES, ROTATION_REQUESTS } from './layout.ts'
 import type { Ports } from './layout.ts'
 import { NameServer } from './name-server.ts'
-import type { Tally } from './party.ts'
+import type { Tally } from './attacker.ts'
 
 const SERVICE = fileURLToPath(new URL('service.go', import.meta.url))
-const PARTY = fileURLToPath(new URL('party-process.ts', import.meta.url))
+const ATTACKER_SOURCE = fileURLToPath(new URL('attacker-process.ts', import.meta.url))
 
 /** The programs that are needed, each with the argument that prints its version. */
 const PROGRAMS = { go: 'version', nginx: '-v', haproxy: '-v' }
@@ -32,8 +32,8 @@ export class Services {
   readonly folder = mkdtempSync(join(tmpdir(), 'piko-attack-'))
   readonly authority = new TestCa('Attack CA', this.folder)
   readonly names = new NameServer(this.folder)
-  /** The program of noisy parties. It is bundled once, because each cell starts it. */
-  readonly partyProgram = join(this.folder, 'party.mjs')
+  /** The attacker's program. It is bundled once, because each cell starts it. */
+  readonly attackerProgram = join(this.folder, 'attacker.mjs')
   readonly ports: Ports
   private readonly children: ChildProcess[] = []
 
@@ -44,7 +44,11 @@ export class Services {
 
   static async start(): Promise<Services> {
     const services = new Services(await freePorts(...PORT_NAMES))
-    await Promise.all([services.startPrograms(), services.names.listen(), services.bundleParty()])
+    await Promise.all([
+      services.startPrograms(),
+      services.names.listen(),
+      services.bundleAttacker(),
+    ])
     return services
   }
 
@@ -71,9 +75,9 @@ export class Services {
     rmSync(this.folder, { recursive: true, force: true })
   }
 
-  private async bundleParty(): Promise<void> {
+  private async bundleAttacker(): Promise<void> {
     const form = { bundle: true, platform: 'node', format: 'esm' } as const
-    await build({ entryPoints: [PARTY], outfile: this.partyProgram, ...form })
+    await build({ entryPoints: [ATTACKER_SOURCE], outfile: this.attackerProgram, ...form })
   }
 
   private async startPrograms(): Promise<void> {
@@ -129,9 +133,9 @@ function nginxConfig(ports: Ports, { cert, key }: CertificateFiles): string {
 
 /** haproxy is a service, the trusted proxy, and what gives each agent an address of its own. */
 function haproxyConfig(ports: Ports, pem: string): string {
-  const trusted = (door: 'trusted' | 'trustedHttp2', protocol: string) => `
-    listen ${door}
-      bind 127.0.0.1:${ports[door]}
+  const trusted = (entryPort: 'trusted' | 'trustedHttp2', protocol: string) => `
+    listen ${entryPort}
+      bind 127.0.0.1:${ports[entryPort]}
       option forwardfor
       server node 127.0.0.1:${ports.proxy} source ${ADDRESSES.trustedProxy} proto ${protocol}`
   const forwarder = (agent: 'agent' | 'otherAgent' | 'networkAgent') => `

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { TestCa } from '../../support/tls/certificates.ts'
 import type { CampaignCommand, Flags } from '../command.ts'
-import { StockedNode } from './stocked-node.ts'
+import { NodeWithCertificates } from './node-with-certificates.ts'
 
 const RATIO_MAX = 1.1
 const HANDSHAKES_PER_ROUND = 200
@@ -20,10 +20,10 @@ export const CERTIFICATES: CampaignCommand = {
 
 async function run(flags: Flags): Promise<boolean> {
   const folder = mkdtempSync(join(tmpdir(), 'piko-certificates-'))
-  const authority = new TestCa('Campaign CA', folder)
+  const ca = new TestCa('Campaign CA', folder)
   const count = flags.number('count')
-  const many = new StockedNode(join(folder, 'many'), authority, count)
-  const one = new StockedNode(join(folder, 'one'), authority, 1)
+  const many = new NodeWithCertificates(join(folder, 'many'), ca, count)
+  const one = new NodeWithCertificates(join(folder, 'one'), ca, 1)
   /** Both at once, so that a busy machine slows them alike. Prints and returns the ratio of CPU. */
   const compare = async (what: string, handshakes: number): Promise<number> => {
     const [ofMany, ofOne] = await Promise.all([many.costUs(handshakes), one.costUs(handshakes)])

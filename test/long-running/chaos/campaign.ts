@@ -11,7 +11,7 @@ import type { Random } from '#std/prng.ts'
 import { checkedRequest } from './checked-client.ts'
 import type { Verdict } from './checked-client.ts'
 import { PatternService } from './pattern-service.ts'
-import { Saboteur } from './saboteur.ts'
+import { FaultInjector } from './fault-injector.ts'
 
 export interface CampaignOptions {
   readonly seed: number
@@ -42,8 +42,8 @@ const SERVER_FLAGS = [...PORTS, '--cluster.gossip.bind-addr=127.0.0.1:0', '--pro
 const SETTLE_MS = 20_000
 
 /**
- * Sends traffic through client → saboteur → node → saboteur → agent → saboteur → service, where
- * each hop loses connections at any byte:
+ * Sends traffic through a node and an agent to a service. On each hop, a fault injector (✂) breaks
+ * connections at a random byte:
  *
  *     checked clients ──✂──▶ node ◀──✂── agent ──✂──▶ pattern service
  *
@@ -56,8 +56,8 @@ export async function runCampaign(options: CampaignOptions): Promise<CampaignRep
   const service = await PatternService.start()
   const server = new Server(loadConfig(serverConfig, { argv: SERVER_FLAGS }), logger)
   const ports = await server.start()
-  const hop = async (port: number, rate: number, patience: number): Promise<Saboteur> =>
-    Saboteur.start({ port, random, rate, patience })
+  const hop = async (port: number, rate: number, offsetScale: number): Promise<FaultInjector> =>
+    FaultInjector.start({ port, random, rate, offsetScale })
   const serviceHop = await hop(service.port, 0.2, 1)
   // Tunnels live longer, or there would be none to carry requests.
   const tunnelHop = await hop(ports.upstream.port, 0.8, 1_000)
@@ -68,7 +68,7 @@ export async function runCampaign(options: CampaignOptions): Promise<CampaignRep
   for (const agent of agents) await agent.start()
 
   const verdicts = await sendTraffic(options, clientHop.port, random)
-  for (const saboteur of hops) saboteur.relent()
+  for (const injector of hops) injector.disable()
   const leftovers = await settled(async () => ({
     requests: await metric(ports.admin.port, 'piko_proxy_requests_in_flight'),
     streams: await metric(ports.admin.port, 'piko_upstreams_open_streams'),
@@ -81,9 +81,9 @@ export async function runCampaign(options: CampaignOptions): Promise<CampaignRep
   const cleanAnswers = await sendClean(ports.proxy.port, random)
   await Promise.all(agents.map(async (agent) => agent.shutdown()))
   await server.shutdown()
-  for (const saboteur of hops) saboteur.close()
+  for (const injector of hops) injector.close()
   service.close()
-  const kills = hops.reduce((sum, saboteur) => sum + saboteur.kills, 0)
+  const kills = hops.reduce((sum, injector) => sum + injector.kills, 0)
   return { verdicts, kills, leftovers, cleanAnswers }
 }
 

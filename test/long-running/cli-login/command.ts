@@ -77,7 +77,7 @@ export const CLI_LOGIN: CampaignCommand = {
     keycloak: { value: 'directory', help: 'an unpacked Keycloak' },
     dex: { value: 'program', help: 'the Dex executable' },
   },
-  obstacle: whyNoChromium,
+  findMissingPrerequisite: whyNoChromium,
   async run(flags) {
     const results = []
     for (const name of ['Dex', 'Keycloak']) {

@@ -38,7 +38,8 @@ export const EXPORT: CampaignCommand = {
     records: { value: 'n', help: 'records of the larger backup', default: '325000' },
     piko: { value: 'file', help: 'another build of the program' },
   },
-  obstacle: () => (existsSync('/proc/self/clear_refs') ? undefined : 'it needs Linux'),
+  findMissingPrerequisite: () =>
+    existsSync('/proc/self/clear_refs') ? undefined : 'it needs Linux',
   run,
 }
 

@@ -2,7 +2,7 @@ import { randomSeed, type CampaignCommand, type Flags } from '../command.ts'
 import { cpuUs } from '../../../benchmarks/process-usage.ts'
 import { fork } from 'node:child_process'
 import type { FuzzTarget } from './fuzz-target.ts'
-import { TURN_PROGRAM, type TurnProgress } from './turn.ts'
+import { WORKER_PROGRAM, type WorkerProgress } from './fuzz-worker.ts'
 import { TARGETS } from './targets.ts'
 
 /**
@@ -21,8 +21,8 @@ export const FUZZ: CampaignCommand = {
   run,
 }
 
-/** The duration of a target's turn. */
-const TURN_MS = 20_000
+/** How long one target runs before the next one starts. */
+const SLICE_MS = 20_000
 /** In processor time, because on a busy machine a process may wait for minutes. */
 const SILENCE_US = 60_000_000
 /** For a process that waits for something that never happens, and uses no processor time. */
@@ -42,10 +42,10 @@ async function run(flags: Flags): Promise<boolean> {
   const inputs = new Map(targets.map(({ name }) => [name, 0]))
   const failures: string[] = []
   console.log(`seed ${seed}, ${minutes} minutes`)
-  const turnMs = Math.min(TURN_MS, (minutes * 60_000) / targets.length)
+  const sliceMs = Math.min(SLICE_MS, (minutes * 60_000) / targets.length)
   while (performance.now() < endMs) {
     for (const target of targets) {
-      const { last, failure } = await giveTurn(target, seed, turnMs)
+      const { last, failure } = await runWorker(target, seed, sliceMs)
       inputs.set(target.name, (inputs.get(target.name) ?? 0) + last.inputs)
       if (failure !== undefined) {
         failures.push(`${target.name}, seed ${last.seed}: ${failure}`)
@@ -61,29 +61,29 @@ async function run(flags: Flags): Promise<boolean> {
 }
 
 /** Runs the target in a process and watches it. */
-async function giveTurn(
+async function runWorker(
   target: FuzzTarget,
   seed: number,
-  turnMs: number,
-): Promise<{ last: TurnProgress; failure: string | undefined }> {
-  const child = fork(TURN_PROGRAM, [target.name, String(seed), String(turnMs)], {
+  sliceMs: number,
+): Promise<{ last: WorkerProgress; failure: string | undefined }> {
+  const child = fork(WORKER_PROGRAM, [target.name, String(seed), String(sliceMs)], {
     execArgv: [...process.execArgv, `--max-old-space-size=${HEAP_MEGABYTES}`],
   })
-  let last: TurnProgress = { seed, inputs: 0 }
+  let last: WorkerProgress = { seed, inputs: 0 }
   let failure: string | undefined
   const usedUs = (): number => (child.exitCode === null ? cpuUs([child.pid as number]) : 0)
-  let heardUs = 0
-  let heardMs = performance.now()
+  let lastReportUs = 0
+  let lastReportMs = performance.now()
   const watch = setInterval(() => {
-    const [silentUs, silentMs] = [usedUs() - heardUs, performance.now() - heardMs]
+    const [silentUs, silentMs] = [usedUs() - lastReportUs, performance.now() - lastReportMs]
     if (silentUs < SILENCE_US && silentMs < SILENCE_MS) return
     const [seconds, usedSeconds] = [silentMs / 1_000, silentUs / 1_000_000].map(Math.round)
     failure ??= `hangs: no report for ${seconds} s, ${usedSeconds} s of them on a processor`
     child.kill('SIGKILL')
   }, WATCH_MS)
-  child.on('message', (progress: TurnProgress) => {
-    heardUs = usedUs()
-    heardMs = performance.now()
+  child.on('message', (progress: WorkerProgress) => {
+    lastReportUs = usedUs()
+    lastReportMs = performance.now()
     last = progress
     failure ??= progress.failure
   })

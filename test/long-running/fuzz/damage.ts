@@ -4,7 +4,7 @@ import type { Arbitrary } from 'fast-check'
 import { unreachable } from '#std/assert.ts'
 
 /** One change of the input. Positions are fractions, to fit any length. */
-export type Blow =
+export type Mutation =
   | { readonly kind: 'flip'; readonly at: number; readonly bit: number }
   | { readonly kind: 'set'; readonly at: number; readonly byte: number }
   | { readonly kind: 'cut' | 'double'; readonly at: number; readonly bytes: number }
@@ -16,7 +16,7 @@ const at = fc.double({ min: 0, max: 1, noNaN: true, maxExcluded: true })
 const telling = fc.constantFrom(0, 1, 2, 9, 10, 13, 32, 58, 59, 125, 126, 127, 128, 254, 255)
 const byte = fc.oneof(telling, fc.nat(255))
 
-const blow: Arbitrary<Blow> = fc.oneof(
+const anyMutation: Arbitrary<Mutation> = fc.oneof(
   fc.record({ kind: fc.constant('flip' as const), at, bit: fc.nat(7) }),
   fc.record({ kind: fc.constant('set' as const), at, byte }),
   fc.record({ kind: fc.constantFrom('cut' as const, 'double' as const), at, bytes: fc.nat(40) }),
@@ -29,41 +29,41 @@ const blow: Arbitrary<Blow> = fc.oneof(
 )
 
 /** A few changes, or none in one of three cases. */
-export const blows: Arbitrary<readonly Blow[]> = fc.oneof(
-  fc.constant<readonly Blow[]>([]),
-  fc.array(blow, { minLength: 1, maxLength: 2 }),
-  fc.array(blow, { minLength: 1, maxLength: 8 }),
+export const mutations: Arbitrary<readonly Mutation[]> = fc.oneof(
+  fc.constant<readonly Mutation[]>([]),
+  fc.array(anyMutation, { minLength: 1, maxLength: 2 }),
+  fc.array(anyMutation, { minLength: 1, maxLength: 8 }),
 )
 
 /** Applies the changes in order. */
-export function struck(bytes: Uint8Array, all: readonly Blow[]): Uint8Array {
-  return all.reduce(strike, bytes)
+export function applyMutations(bytes: Uint8Array, all: readonly Mutation[]): Uint8Array {
+  return all.reduce(applyMutation, bytes)
 }
 
 /** Valid bytes with a few changes, or none in one of three cases. */
 export function damaged(whole: Arbitrary<Uint8Array>): Arbitrary<Uint8Array> {
-  return fc.tuple(whole, blows).map(([bytes, all]) => struck(bytes, all))
+  return fc.tuple(whole, mutations).map(([bytes, all]) => applyMutations(bytes, all))
 }
 
-function strike(bytes: Uint8Array, hit: Blow): Uint8Array {
-  const place = Math.floor(hit.at * bytes.length)
+function applyMutation(bytes: Uint8Array, mutation: Mutation): Uint8Array {
+  const place = Math.floor(mutation.at * bytes.length)
   const before = bytes.subarray(0, place)
   const behind = bytes.subarray(place)
-  switch (hit.kind) {
+  switch (mutation.kind) {
     case 'flip':
-      return bytes.map((value, index) => (index === place ? value ^ (1 << hit.bit) : value))
+      return bytes.map((value, index) => (index === place ? value ^ (1 << mutation.bit) : value))
     case 'set':
-      return bytes.map((value, index) => (index === place ? hit.byte : value))
+      return bytes.map((value, index) => (index === place ? mutation.byte : value))
     case 'cut':
-      return join(before, behind.subarray(hit.bytes))
+      return join(before, behind.subarray(mutation.bytes))
     case 'double':
-      return join(before, behind.subarray(0, hit.bytes), behind)
+      return join(before, behind.subarray(0, mutation.bytes), behind)
     case 'insert':
-      return join(before, Uint8Array.from(hit.bytes), behind)
+      return join(before, Uint8Array.from(mutation.bytes), behind)
     case 'end':
       return before
     default:
-      return unreachable(hit)
+      return unreachable(mutation)
   }
 }
 

@@ -106,7 +106,7 @@ export const KEYCLOAK: CampaignCommand = {
   name: 'keycloak',
   summary: "Logs in with Chromium at a real Keycloak, by the manual's settings.",
   flags: { home: { value: 'folder', help: 'an unpacked Keycloak, which builds itself in it' } },
-  obstacle: whyNoChromium,
+  findMissingPrerequisite: whyNoChromium,
   async run(flags) {
     const script = join(flags.text('home') ?? '', 'bin/kc.sh')
     if (!existsSync(script)) throw new UsageError('--home must name the folder that has bin/kc.sh')

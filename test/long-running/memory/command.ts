@@ -47,7 +47,7 @@ export const MEMORY: CampaignCommand = {
     },
     program: { value: 'path', help: 'the bundle to test', default: 'build/piko.cjs' },
   },
-  obstacle: () => whyNoNamespaces() ?? whyNoMemoryGroups(),
+  findMissingPrerequisite: () => whyNoNamespaces() ?? whyNoMemoryGroups(),
   async run(flags) {
     const hasSmallBuffers = flags.choice('buffers', ['small', 'default'])[0] === 'small'
     const names = flags.choice('scenarios', Object.keys(SCENARIOS))

@@ -107,7 +107,7 @@ export const OAUTH2_PROXY: CampaignCommand = {
   name: 'oauth2-proxy',
   summary: "Logs in with Chromium at a real oauth2-proxy, by the guide's settings.",
   flags: { program: { value: 'path', help: 'oauth2-proxy', default: 'oauth2-proxy' } },
-  obstacle: whyNoChromium,
+  findMissingPrerequisite: whyNoChromium,
   async run(flags) {
     const program = flags.text('program') as string
     if (spawnSync(program, ['--version']).status !== 0) {

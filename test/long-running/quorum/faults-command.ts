@@ -15,7 +15,7 @@ export const QUORUM_FAULTS: CampaignCommand = {
     seed: { value: 'n', help: 'repeats the sequence of faults' },
     piko: { value: 'file', help: 'the build to test', default: 'build/piko.cjs' },
   },
-  obstacle: whyNoSlowConnections,
+  findMissingPrerequisite: whyNoSlowConnections,
   run(flags) {
     const [minutes, seed] = [flags.number('minutes'), flags.seed('seed', randomSeed)]
     // Fail before the run if the checker cannot be built.

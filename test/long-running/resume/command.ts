@@ -26,7 +26,7 @@ export const RESUME: CampaignCommand = {
     scenarios: { value: 'names', help: `any of ${NAMES.join(',')}; default: all` },
     log: { value: 'file', help: 'appends the output of all programs to this file' },
   },
-  obstacle: () => PREREQUISITES.map((check) => check()).find(Boolean),
+  findMissingPrerequisite: () => PREREQUISITES.map((check) => check()).find(Boolean),
   run,
 }
 

@@ -6,17 +6,17 @@ import { runSeed } from './run-seed.ts'
 const SEEDS = 100
 
 test(`simulator: ${SEEDS} runs violate no invariant, converge, and cover every rare state`, () => {
-  const sometimes = allRareStates()
+  const coverage = allRareStates()
   const violations: string[] = []
   for (let seed = 1; seed <= SEEDS; seed++) {
     const result = runSeed({ seed })
-    sometimes.add(result.sometimes)
+    coverage.add(result.coverage)
     if (result.violation !== undefined) {
       violations.push(`npm run sim -- --seed ${seed}: ${result.violation.message}`)
     }
   }
   expect(violations).toEqual([])
-  expect(sometimes.unreached).toEqual([])
+  expect(coverage.unreached).toEqual([])
 }, 600_000)
 
 test('simulator: the trace depends only on the seed', () => {

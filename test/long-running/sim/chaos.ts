@@ -2,7 +2,7 @@ import { randomBelow, type Random } from '#std/prng.ts'
 import { CLEAN_LINK } from './network.ts'
 import type { SimProcess } from './sim-process.ts'
 import type { RareState } from './rare-states.ts'
-import type { Strangers } from './strangers.ts'
+import type { PacketInjector } from './packet-injector.ts'
 import { pick, type Fault, type Swarm } from './swarm.ts'
 import type { World } from './world.ts'
 
@@ -13,7 +13,7 @@ export interface ChaosOptions {
   readonly world: World
   readonly swarm: Swarm
   readonly random: Random
-  readonly strangers: Strangers
+  readonly injector: PacketInjector
   readonly reached: (state: RareState) => void
 }
 
@@ -25,16 +25,16 @@ export class Chaos {
   private readonly world: World
   private readonly swarm: Swarm
   private readonly random: Random
-  private readonly strangers: Strangers
+  private readonly injector: PacketInjector
   private readonly ids: readonly string[]
   private readonly reached: (state: RareState) => void
   private bursts = 0
 
-  constructor({ world, swarm, random, strangers, reached }: ChaosOptions) {
+  constructor({ world, swarm, random, injector, reached }: ChaosOptions) {
     this.world = world
     this.swarm = swarm
     this.random = random
-    this.strangers = strangers
+    this.injector = injector
     this.reached = reached
     this.ids = swarm.ids
   }
@@ -48,7 +48,7 @@ export class Chaos {
   step(): void {
     const faults = [...this.swarm.faults]
     if (faults.length === 0 || this.random() < 0.6) this.changeUpstreams()
-    else this.strike(pick(this.random, faults))
+    else this.injectFault(pick(this.random, faults))
   }
 
   /** Ends all faults. Some of the stopped nodes start again, at random. */
@@ -73,7 +73,7 @@ export class Chaos {
     process.setUpstreams(endpoint, Math.max(0, randomBelow(this.random, 5) - 1))
   }
 
-  private strike(fault: Fault): void {
+  private injectFault(fault: Fault): void {
     const process = this.anyAwake()
     switch (fault) {
       case 'restart':
@@ -88,15 +88,15 @@ export class Chaos {
       case 'loss':
       case 'duplication':
       case 'reordering':
-      case 'crowd':
+      case 'large-cluster':
         // These are active all the time.
         return undefined
       default:
-        return process === undefined ? undefined : this.strikeProcess(fault, process)
+        return process === undefined ? undefined : this.injectProcessFault(fault, process)
     }
   }
 
-  private strikeProcess(fault: Fault, process: SimProcess): void {
+  private injectProcessFault(fault: Fault, process: SimProcess): void {
     switch (fault) {
       case 'crash':
         return this.world.end(process.name)
@@ -108,8 +108,8 @@ export class Chaos {
         return this.pause(process, 4_000 + this.random() * 12_000)
       case 'clock-jump':
         return this.jumpClock(process)
-      case 'strangers':
-        for (let i = 0; i < 10; i++) this.strangers.trouble(this.world.network, process.address)
+      case 'packet-injection':
+        for (let i = 0; i < 10; i++) this.injector.inject(this.world.network, process.address)
         return undefined
       case 'bursts':
         return this.burst(process)

@@ -32,7 +32,7 @@ function isCaughtBy(checker: string, last: number, first = 1): boolean {
 type Method = (...args: unknown[]) => unknown
 
 /** Replaces a method of production code by one that can call the original. */
-function plant<T extends object>(
+function patchMethod<T extends object>(
   prototype: T,
   name: string,
   faulty: (self: T, method: Method, argument: never) => unknown,
@@ -45,7 +45,7 @@ function plant<T extends object>(
 }
 
 test("checkers: detect a replica of a node's state whose version decreases", () => {
-  plant(NodeState.prototype, 'apply', (state, apply, delta: StateDelta) => {
+  patchMethod(NodeState.prototype, 'apply', (state, apply, delta: StateDelta) => {
     const changed = apply(delta)
     const isOld = delta.fromVersion > 0 && delta.toVersion < state.version
     if (isOld) Object.assign(state, { lastVersion: delta.toVersion })
@@ -55,7 +55,7 @@ test("checkers: detect a replica of a node's state whose version decreases", () 
 })
 
 test('checkers: detect a key deletion that a replica failed to apply', () => {
-  plant(NodeState.prototype, 'apply', (_state, apply, delta: StateDelta) => {
+  patchMethod(NodeState.prototype, 'apply', (_state, apply, delta: StateDelta) => {
     const entries = delta.entries.filter(({ deleted, version }) => !deleted || version % 3 !== 0)
     return apply({ ...delta, entries })
   })
@@ -63,7 +63,7 @@ test('checkers: detect a key deletion that a replica failed to apply', () => {
 })
 
 test('checkers: detect a deleted key that is resurrected', () => {
-  plant(NodeState.prototype, 'collectTombstones', (state) => {
+  patchMethod(NodeState.prototype, 'collectTombstones', (state) => {
     for (const entry of state.entries()) {
       if (entry.deleted) Object.assign(entry, { deleted: false, value: '1' })
     }
@@ -72,8 +72,8 @@ test('checkers: detect a deleted key that is resurrected', () => {
 })
 
 test('checkers: detect a removed node that reappears because its tombstone was not stored', () => {
-  plant(Tombstones.prototype, 'add', () => undefined)
-  expect(isCaughtBy('buried stays buried', 60)).toBe(true)
+  patchMethod(Tombstones.prototype, 'add', () => undefined)
+  expect(isCaughtBy('tombstones prevent rejoin', 60)).toBe(true)
 })
 
 test('checkers: detect a dead node that a peer reports as alive without a new heartbeat', () => {
@@ -83,7 +83,7 @@ test('checkers: detect a dead node that a peer reports as alive without a new he
     return Reflect.get(this, 'lastHeartbeat') as number
   })
   // Few seeds show this fault. The search begins with one that did.
-  expect(isCaughtBy('no zombies', 200, 74)).toBe(true)
+  expect(isCaughtBy('dead nodes are removed', 200, 74)).toBe(true)
 })
 
 test('checkers: detect a gossip packet that is one byte over the size limit', () => {
@@ -97,22 +97,28 @@ test('checkers: detect a gossip packet that is one byte over the size limit', ()
 })
 
 test('Gossiper: fails an assertion on a packet that is one byte over the size limit', () => {
-  plant(Exchange.prototype, 'getPayloadBytesMax', (_exchange, original) => Number(original()) + 1)
+  patchMethod(
+    Exchange.prototype,
+    'getPayloadBytesMax',
+    (_exchange, original) => Number(original()) + 1,
+  )
   expect(() => runSeed({ seed: 1 })).toThrow('a packet must not exceed packetBytesMax')
 })
 
 test("checkers: detect a gossip message that modifies the receiver's local keys", () => {
-  plant(LocalNode.prototype, 'observeDigestEntry', (self) => self.upsert('endpoint:planted', '1'))
+  patchMethod(LocalNode.prototype, 'observeDigestEntry', (self) =>
+    self.upsert('endpoint:planted', '1'),
+  )
   expect(isCaughtBy('only its program changes a node', 3)).toBe(true)
 })
 
 test('checkers: detect a cluster that never tries to rejoin lost nodes', () => {
-  plant(RejoinScheduler.prototype, 'dueAddresses', () => [])
-  plant(RejoinScheduler.prototype, 'dueJoinAddresses', () => [])
+  patchMethod(RejoinScheduler.prototype, 'dueAddresses', () => [])
+  patchMethod(RejoinScheduler.prototype, 'dueJoinAddresses', () => [])
   expect(isCaughtBy('liveness', 3)).toBe(true)
 })
 
 test('checkers: detect a route to a node that left', () => {
-  plant(ClusterTable.prototype, 'markLeft', () => undefined)
+  patchMethod(ClusterTable.prototype, 'markLeft', () => undefined)
   expect(isCaughtBy('routing mirrors gossip', 20)).toBe(true)
 })

@@ -45,17 +45,17 @@ function report({ seed, swarm, hash, agreedMs, violation }: SeedResult): void {
 function run(flags: Flags): boolean {
   const { first, last, minutes } = planOf(flags)
   const deadlineMs = performance.now() + minutes * 60_000
-  const sometimes = allRareStates()
+  const coverage = allRareStates()
   let failures = 0
   let runs = 0
   for (let seed = first; seed <= last && performance.now() < deadlineMs; seed++) {
     const result = runSeed({ seed })
     runs += 1
-    sometimes.add(result.sometimes)
+    coverage.add(result.coverage)
     if (result.violation !== undefined) failures += 1
     if (result.violation !== undefined || first === last) report(result)
   }
   const summary = `${runs} runs from seed ${first}, ${failures} violations`
-  if (first !== last) console.log(`${summary}\n${sometimes.toString()}`)
+  if (first !== last) console.log(`${summary}\n${coverage.toString()}`)
   return failures === 0
 }

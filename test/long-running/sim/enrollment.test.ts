@@ -27,7 +27,7 @@ async function cluster(size, hasRandomIds = false) {
   const run = new EnrollmentRun(1, { size, hasRandomIds })
   await run.begin()
   let count = 0
-  const ask = async (site, name = `agent-${++count}`) => run.enrollPatiently(site.node, name)
+  const ask = async (site, name = `agent-${++count}`) => run.enrollWithRetries(site.node, name)
   const operate = async (site, id, name) => run.finish(run.operate(site.node, id, name))
   const heal = async () => {
     await run.heal()
@@ -226,7 +226,7 @@ test('a node that lost its disk neither bootstraps alone nor counts towards a qu
   run.start(wiped)
   await sim.run(10_000)
   expect(await ask(wiped)).toEqual(MINORITY)
-  run.mend()
+  run.clearFaults()
   run.isolate([first])
   await sim.run(15_000)
   expect(await ask(stale, 'pump')).toEqual(MINORITY)

@@ -1,10 +1,10 @@
 import type { CheckerFactory } from './checker.ts'
-import { buriedStaysBuried } from './checkers/buried-stays-buried.ts'
+import { tombstonesPreventRejoin } from './checkers/tombstones-prevent-rejoin.ts'
 import { copiesFollowTheirOwners } from './checkers/copies.ts'
-import { leftStaysLeft } from './checkers/left-stays-left.ts'
+import { leaveIsFinal } from './checkers/leave-is-final.ts'
 import { idsKeepTheirOwners } from './checkers/one-id.ts'
 import { memoryIsBounded } from './checkers/memory.ts'
-import { noZombies } from './checkers/no-zombies.ts'
+import { deadNodesAreRemoved } from './checkers/dead-nodes-are-removed.ts'
 import { onlyProgramsChangeNodes } from './checkers/own-state.ts'
 import { packetsKeepTheirBudget } from './checkers/packet-budget.ts'
 import { routingMirrorsGossip } from './checkers/routing.ts'
@@ -13,9 +13,9 @@ import { routingMirrorsGossip } from './checkers/routing.ts'
 export const INVARIANTS: readonly CheckerFactory[] = [
   copiesFollowTheirOwners,
   onlyProgramsChangeNodes,
-  noZombies,
-  buriedStaysBuried,
-  leftStaysLeft,
+  deadNodesAreRemoved,
+  tombstonesPreventRejoin,
+  leaveIsFinal,
   idsKeepTheirOwners,
   routingMirrorsGossip,
   packetsKeepTheirBudget,

@@ -1,7 +1,7 @@
 import { decodeMessage } from '#core/gossip/codec.ts'
 import type { Checker } from './checker.ts'
 import type { Step } from './sim-process.ts'
-import { Sometimes } from './sometimes.ts'
+import { StateCoverage } from './state-coverage.ts'
 import type { World } from './world.ts'
 import { asRouteKey } from '#core/routing-table/route-key.ts'
 
@@ -38,13 +38,13 @@ const RIVALS = {
 
 export type RareState = (typeof RARE_STATES)[number]
 
-export function allRareStates(): Sometimes {
-  return new Sometimes(RARE_STATES)
+export function allRareStates(): StateCoverage {
+  return new StateCoverage(RARE_STATES)
 }
 
 /** Detects rare states in packets, events and counters, without changes to the production code. */
-export function watchRareStates(sometimes: Sometimes): (world: World) => Checker {
-  const reached = (state: RareState) => sometimes.reached(state)
+export function watchRareStates(coverage: StateCoverage): (world: World) => Checker {
+  const reached = (state: RareState) => coverage.reached(state)
   return (world) => ({
     name: 'rare states',
     after: (step) => watchStep(step, reached, world),

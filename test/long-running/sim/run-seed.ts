@@ -4,8 +4,8 @@ import { Violation, type CheckerFactory } from './checker.ts'
 import { difference, runUntilAgreed } from './convergence.ts'
 import { INVARIANTS } from './invariants.ts'
 import { allRareStates, watchRareStates, type RareState } from './rare-states.ts'
-import type { Sometimes } from './sometimes.ts'
-import { Strangers } from './strangers.ts'
+import type { StateCoverage } from './state-coverage.ts'
+import { PacketInjector } from './packet-injector.ts'
 import { drawSwarm, type Swarm } from './swarm.ts'
 import { World } from './world.ts'
 
@@ -21,7 +21,7 @@ export interface SeedResult {
   readonly swarm: Swarm
   /** The hash of all events. */
   readonly hash: string
-  readonly sometimes: Sometimes
+  readonly coverage: StateCoverage
   /** How long the nodes took to agree after the faults ended. */
   readonly agreedMs: number | undefined
   readonly violation: Violation | undefined
@@ -32,22 +32,22 @@ const STABLE_MS = 3_000
 
 /** Runs one seed: first with faults, then without, until the cluster converges. */
 export function runSeed({ seed, checkers = INVARIANTS, troubleMs }: SeedOptions): SeedResult {
-  const sometimes = allRareStates()
+  const coverage = allRareStates()
   const random = seededRandom(seed)
   const swarm = drawSwarm(random)
-  const strangers = new Strangers(random)
-  const watches = [strangers.overhearing(), watchRareStates(sometimes), ...checkers]
+  const injector = new PacketInjector(random)
+  const watches = [injector.capture(), watchRareStates(coverage), ...checkers]
   const world = new World({ seed, config: swarm.config, checkers: watches })
-  const reached = (state: RareState) => sometimes.reached(state)
-  const chaos = new Chaos({ world, swarm, random, strangers, reached })
-  const result = { seed, swarm, sometimes }
+  const reached = (state: RareState) => coverage.reached(state)
+  const chaos = new Chaos({ world, swarm, random, injector, reached })
+  const result = { seed, swarm, coverage }
   try {
     chaos.begin()
     while (world.nowMs < (troubleMs ?? TROUBLE_MS)) {
       world.run(-Math.log(1 - random()) * swarm.stepMs)
       chaos.step()
     }
-    const agreedMs = makePeace(world, chaos)
+    const agreedMs = healAndConverge(world, chaos)
     return { ...result, agreedMs, violation: undefined, hash: world.trace.toString() }
   } catch (error) {
     if (!(error instanceof Violation)) throw error
@@ -56,7 +56,7 @@ export function runSeed({ seed, checkers = INVARIANTS, troubleMs }: SeedOptions)
 }
 
 /** Ends the faults and waits until all nodes agree and continue to agree. */
-function makePeace(world: World, chaos: Chaos): number {
+function healAndConverge(world: World, chaos: Chaos): number {
   chaos.end()
   const start = world.nowMs
   const end = start + livenessBoundMs(world)
@@ -76,7 +76,7 @@ function staysAgreed(world: World): boolean {
   return true
 }
 
-/** The time to notice silence with maximum patience, and a few rounds for the rest. */
+/** The longest failure detection time, plus a few rounds for the rest. */
 function livenessBoundMs({ config }: World): number {
   return 3 * config.unreachableAfterMaxMs + 30 * config.intervalMs + 5 * config.rejoinIntervalMs
 }

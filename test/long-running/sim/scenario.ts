@@ -29,7 +29,7 @@ export function outcomeOf(story: string, options: Partial<WorldOptions> = {}): s
   try {
     for (const line of story.split('\n')) {
       const sentence = line.trim()
-      if (sentence !== '') tellSentence(world, sentence)
+      if (sentence !== '') runSentence(world, sentence)
     }
     return AS_TOLD
   } catch (error) {
@@ -66,7 +66,7 @@ const SENTENCES: readonly (readonly [RegExp, Meaning])[] = [
   [/^(\S+) routes (\S+) nowhere$/, expectRoute],
 ]
 
-function tellSentence(world: World, sentence: string): void {
+function runSentence(world: World, sentence: string): void {
   for (const [pattern, meaning] of SENTENCES) {
     const match = pattern.exec(sentence)
     if (match !== null) return meaning(world, match.slice(1), sentence)

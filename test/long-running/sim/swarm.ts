@@ -17,9 +17,9 @@ export const FAULTS = [
   'loss',
   'duplication',
   'reordering',
-  'strangers',
+  'packet-injection',
   'bursts',
-  'crowd',
+  'large-cluster',
   'double',
 ] as const
 export type Fault = (typeof FAULTS)[number]
@@ -35,11 +35,13 @@ export interface Swarm {
 }
 
 export function drawSwarm(random: Random): Swarm {
-  const faults = new Set(FAULTS.filter((fault) => random() < (fault === 'crowd' ? 0.05 : 0.5)))
+  const faults = new Set(
+    FAULTS.filter((fault) => random() < (fault === 'large-cluster' ? 0.05 : 0.5)),
+  )
   const share = (fault: Fault, most: number) => (faults.has(fault) ? random() * most : 0)
   return {
     faults,
-    ids: drawIds(random, faults.has('crowd')),
+    ids: drawIds(random, faults.has('large-cluster')),
     config: drawConfig(random),
     quality: {
       loss: share('loss', 0.4),
@@ -52,10 +54,10 @@ export function drawSwarm(random: Random): Swarm {
   }
 }
 
-/** A crowd has such long ids that its digest exceeds one packet. */
-function drawIds(random: Random, isCrowd: boolean): string[] {
-  const count = isCrowd ? 10 : 2 + randomBelow(random, 4)
-  const suffix = isCrowd ? `-${'of-the-crowd'.repeat(9)}` : ''
+/** A large cluster has such long ids that its digest exceeds one packet. */
+function drawIds(random: Random, isLargeCluster: boolean): string[] {
+  const count = isLargeCluster ? 10 : 2 + randomBelow(random, 4)
+  const suffix = isLargeCluster ? `-${'of-the-crowd'.repeat(9)}` : ''
   return Array.from({ length: count }, (_, index) => `n${index + 1}${suffix}`)
 }
 

@@ -65,7 +65,7 @@ export async function runCampaign(options: CampaignOptions): Promise<CampaignRep
   return underLoad(options, { agents: (service) => agentsOf(service) }, async (steps) => {
     for (let round = 0; round < options.rounds; round++) await steps.restartNodes()
     await steps.restartPair()
-    steps.orderlyIsOver()
+    steps.endGracefulPhase()
     if (options.kills) await steps.kills()
   })
 }
@@ -175,7 +175,7 @@ class Steps {
     for (const agent of this.fleet.agents.slice(0, 2)) await this.restart(agent, 'SIGTERM')
   }
 
-  orderlyIsOver(): void {
+  endGracefulPhase(): void {
     this.orderlyPhases = this.ledger.report().length
   }
 

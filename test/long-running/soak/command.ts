@@ -12,7 +12,7 @@ export const SOAK: CampaignCommand = {
     workers: { value: 'n', help: 'worker processes of each node', default: '1' },
     grace: { value: 'n', help: 'seconds that a node has to stop', default: '20' },
   },
-  obstacle: whyNoHaproxy,
+  findMissingPrerequisite: whyNoHaproxy,
   run,
 }
 

@@ -13,7 +13,7 @@ export const SOAK_SPREAD: CampaignCommand = {
     minutes: { value: 'n', help: 'no new event after this time', default: '60' },
     rate: { value: 'n', help: 'GETs per second', default: '40' },
   },
-  obstacle: whyNoHaproxy,
+  findMissingPrerequisite: whyNoHaproxy,
   run,
 }
 

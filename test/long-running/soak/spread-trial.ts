@@ -170,7 +170,7 @@ class SpreadTrial {
   async run(): Promise<SpreadOutcome[]> {
     const outcomes: SpreadOutcome[] = []
     for (let i = 0; i < this.options.times && performance.now() < this.deadlineMs; i++) {
-      for (const event of this.options.events) outcomes.push(await this.happen(event, i + 1))
+      for (const event of this.options.events) outcomes.push(await this.runEvent(event, i + 1))
     }
     return outcomes
   }
@@ -185,7 +185,7 @@ class SpreadTrial {
     return true
   }
 
-  private async happen(event: SpreadEvent, round: number): Promise<SpreadOutcome> {
+  private async runEvent(event: SpreadEvent, round: number): Promise<SpreadOutcome> {
     const { fleet, ticker, gets, rate } = this.parts
     const sentBefore = gets.sentCount
     rate.begin()

@@ -15,7 +15,7 @@ export const STORM: CampaignCommand = {
     'node-program': { value: 'file', help: 'the piko.cjs of the nodes; default: this build' },
     'agent-program': { value: 'file', help: 'the piko.cjs of the agents; default: this build' },
   },
-  obstacle: whyNoHaproxy,
+  findMissingPrerequisite: whyNoHaproxy,
   run,
 }
 

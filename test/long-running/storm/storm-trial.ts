@@ -2,7 +2,7 @@ import type { LogLine } from '#cli/test-cluster/log-line.ts'
 import { Ticker } from '../ticker.ts'
 import { StormFleet, type StormFleetOptions } from './storm-fleet.ts'
 import { describeUsage } from './storm-usage.ts'
-import { TunnelCensus } from './tunnel-census.ts'
+import { TunnelTracker } from './tunnel-tracker.ts'
 
 const LOOK_MS = 500
 const SAY_MS = 5_000
@@ -46,7 +46,7 @@ class StormTrial {
   private readonly fleet: StormFleet
   private readonly options: StormOptions
   private readonly ticker: Ticker
-  private readonly census = new TunnelCensus()
+  private readonly tracker = new TunnelTracker()
   /** How often each warning was logged in this phase. */
   private readonly warnings = new Map<string, number>()
 
@@ -55,7 +55,7 @@ class StormTrial {
     this.fleet = fleet
     this.options = options
     for (const node of fleet.nodes)
-      node.process.onLine((line) => this.census.heard(node.name, line))
+      node.process.onLine((line) => this.tracker.onLogLine(node.name, line))
     for (const one of [...fleet.nodes, ...fleet.agents])
       one.process.onLine((line) => this.noteWarning(line))
   }
@@ -64,7 +64,7 @@ class StormTrial {
     const start = await this.phase('start')
     if (start.completeMs === undefined) return [start]
     const [oldest] = this.fleet.nodes
-    this.census.kill(oldest.name)
+    this.tracker.kill(oldest.name)
     const [, killed] = await Promise.all([oldest.stop('SIGKILL'), this.phase('kill -9')])
     return [start, killed]
   }
@@ -75,20 +75,20 @@ class StormTrial {
     const startedMs = performance.now()
     const readUsage = await this.trackUsage()
     const progress = setInterval(() => {
-      void readUsage().then((usage) => this.sayProgress(name, startedMs, usage))
+      void readUsage().then((usage) => this.printProgress(name, startedMs, usage))
     }, SAY_MS).unref()
     let servedMs: number | undefined
     let completeMs: number | undefined
     while (completeMs === undefined && performance.now() - startedMs < limitMs) {
       await this.ticker.after(LOOK_MS)
-      const { served, complete } = this.census.count()
+      const { served, complete } = this.tracker.count()
       if (served === endpoints) servedMs ??= performance.now() - startedMs
       if (complete === endpoints) completeMs = performance.now() - startedMs
     }
     const usage = await readUsage()
     if (completeMs !== undefined) await this.ticker.after(watchMs)
     clearInterval(progress)
-    const { losses, lostCount: lost } = this.census
+    const { losses, lostCount: lost } = this.tracker
     for (const [text, count] of this.warnings) say(`  ${count} × ${text}`)
     for (const [reason, count] of losses) say(`  ${count} × lost: ${reason}`)
     this.warnings.clear()
@@ -99,7 +99,7 @@ class StormTrial {
   /** Returns a function that describes the usage since this call. */
   private async trackUsage(): Promise<() => Promise<string>> {
     const countTunnels = (): number => {
-      const { served, complete } = this.census.count()
+      const { served, complete } = this.tracker.count()
       return served + complete
     }
     const tunnelsBefore = countTunnels()
@@ -108,11 +108,12 @@ class StormTrial {
       describeUsage(before, await this.fleet.sampleUsage(), countTunnels() - tunnelsBefore)
   }
 
-  private sayProgress(name: string, startedMs: number, usage: string): void {
-    const { served, complete } = this.census.count()
+  private printProgress(name: string, startedMs: number, usage: string): void {
+    const { served, complete } = this.tracker.count()
     this.options.say(
       `${name}, ${Math.round((performance.now() - startedMs) / 1_000)} s: ` +
-        `${served} first and ${complete} second tunnels, ${this.census.lostCount} lost\n  ${usage}`,
+        `${served} first and ${complete} second tunnels, ` +
+        `${this.tracker.lostCount} lost\n  ${usage}`,
     )
   }
 

@@ -80,18 +80,18 @@ export const BODY_CASES: ExchangeCases = {
     expect(await client.rest()).toMatchObject({ ending: 'whole', body: 'ONETWOSIX' })
   },
 
-  'a body of any size keeps its content and framing in both directions': async (scene) => {
+  'a body of any size keeps its content and framing in both directions': async (fixture) => {
     const service = await startService(async (request, response) => {
       const body = await bodyOf(request)
       // Once the head is out, node:http can no longer count the body.
       if (request.headers['content-length'] === undefined) response.flushHeaders()
       response.end(body)
     })
-    await scene.serve(service)
+    await fixture.serve(service)
     for (const size of [0, 1, 65_536, 1_000_001]) {
       const sent = randomBytes(size)
       for (const length of [String(size), undefined]) {
-        const client = scene.send('POST', { 'content-length': length })
+        const client = fixture.send('POST', { 'content-length': length })
         if (size > 0) client.sender.write(sent)
         client.sender.end()
         const { status, headers, ending, body } = await client.response()
@@ -124,9 +124,11 @@ export const BODY_CASES: ExchangeCases = {
     }
   },
 
-  'responses to HEAD, 204 and 304 have no body, and leave the connection usable': async (scene) => {
+  'responses to HEAD, 204 and 304 have no body, and leave the connection usable': async (
+    fixture,
+  ) => {
     for (const [method, status, fields, length] of BODILESS_RESPONSES) {
-      const { client, peer } = await scene.open(method)
+      const { client, peer } = await fixture.open(method)
       peer.send(`HTTP/1.1 ${status} X\r\nConnection: close\r\n${fields}\r\n`)
       const seen = await client.response()
       expect([seen.status, seen.headers['content-length']]).toEqual([status, length])
@@ -136,8 +138,8 @@ export const BODY_CASES: ExchangeCases = {
         undefined,
       ])
     }
-    expect((await responds(await scene.open('GET'), ok('next'))).body).toBe('next')
-    expect(scene.sockets).toHaveLength(1)
+    expect((await responds(await fixture.open('GET'), ok('next'))).body).toBe('next')
+    expect(fixture.sockets).toHaveLength(1)
   },
 
   'the service decides whether to accept Expect: 100-continue': async ({ open }) => {
@@ -168,9 +170,11 @@ export const BODY_CASES: ExchangeCases = {
     await peer.ending()
   },
 
-  'an early response arrives during a large upload, even if the service closes': async (scene) => {
+  'an early response arrives during a large upload, even if the service closes': async (
+    fixture,
+  ) => {
     for (const closes of [false, true]) {
-      const { client, peer } = await scene.open('PUT', { 'content-length': '8000000' })
+      const { client, peer } = await fixture.open('PUT', { 'content-length': '8000000' })
       client.sender.write(Buffer.alloc(4_000_000))
       await peer.bytes(1)
       peer.send('HTTP/1.1 413 Too Large\r\nContent-Length: 3\r\n\r\nbig')

@@ -3,10 +3,10 @@ import { expect, onTestFinished } from 'vitest'
 import { HttpService, type ServiceListener } from '../http/http-service.ts'
 import type { Wire } from '../http/wire.ts'
 import type { ClientExchange } from './client-exchange.ts'
-import type { Scene } from './scene.ts'
+import type { Fixture } from './fixture.ts'
 
 /** A test that is written once, and runs for each protocol and route. */
-export type ExchangeCase = (scene: Scene) => Promise<void>
+export type ExchangeCase = (fixture: Fixture) => Promise<void>
 
 /** Cases by their names. */
 export type ExchangeCases = Readonly<Record<string, ExchangeCase>>
@@ -44,7 +44,7 @@ export async function responds(
 }
 
 /** Waits until the response is aborted, and returns the partial body. */
-export async function breaksOff({ protocol }: Scene, client: ClientExchange): Promise<string> {
+export async function waitForAbort({ protocol }: Fixture, client: ClientExchange): Promise<string> {
   const { ending, body } = await client.rest()
   expect(ending).toBe('cut')
   if (protocol === 'HTTP/2') expect(client.resetCode).toBe(constants.NGHTTP2_INTERNAL_ERROR)

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import type { Readable, Writable } from 'node:stream'
 import { expect } from 'vitest'
 import { OK, ok, type ExchangeCases } from './exchange-case.ts'
-import type { Scene } from './scene.ts'
+import type { Fixture } from './fixture.ts'
 
 /** Too large for any kernel buffer on the path. Chunks differ, because 251 is prime. */
 const LARGE_BYTES = 32 * 1024 * 1024
@@ -43,7 +43,7 @@ async function readLarge(source: Readable): Promise<void> {
 }
 
 /** Resolves once `progress` has not changed while many other requests were served. */
-async function stuck({ open, send }: Scene, progress: () => number): Promise<void> {
+async function stuck({ open, send }: Fixture, progress: () => number): Promise<void> {
   const opened = await open('GET')
   let { client } = opened
   for (let before = -1; before !== progress();) {
@@ -60,14 +60,14 @@ async function stuck({ open, send }: Scene, progress: () => number): Promise<voi
 
 /** A slow reader applies backpressure only to its own sender. */
 export const FLOW_CASES: ExchangeCases = {
-  'backpressure stalls only the sender, and 32 MiB then arrive each way': async (scene) => {
-    const { client, peer } = await scene.open('PUT', { 'content-length': String(LARGE_BYTES) })
+  'backpressure stalls only the sender, and 32 MiB then arrive each way': async (fixture) => {
+    const { client, peer } = await fixture.open('PUT', { 'content-length': String(LARGE_BYTES) })
     peer.send(`${OK}\r\n`)
     await client.head()
     const unread = [client.pause(), peer.socket.pause().removeAllListeners('data')]
     const [up, down] = [new LargeSource(), new LargeSource()]
     const written = Promise.all([up.into(client.sender.body), down.into(peer.socket)])
-    await stuck(scene, () => up.writtenBytes + down.writtenBytes)
+    await stuck(fixture, () => up.writtenBytes + down.writtenBytes)
     expect(up.writtenBytes).toBeLessThan(ON_THE_WAY_BYTES_MAX)
     expect(down.writtenBytes).toBeLessThan(ON_THE_WAY_BYTES_MAX)
     await Promise.all([written.then(() => client.sender.end()), ...unread.map(readLarge)])

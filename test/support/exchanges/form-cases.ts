@@ -166,11 +166,11 @@ export const FORM_CASES: ExchangeCases = {
     expect(sockets).toHaveLength(1)
   },
 
-  'header-only and x-piko fields are dropped from request trailers': async (scene) => {
-    const client = scene.send('POST')
+  'header-only and x-piko fields are dropped from request trailers': async (fixture) => {
+    const client = fixture.send('POST')
     client.sender.write('a')
     client.sender.end({
-      ...(scene.protocol === 'HTTP/1.1' && FRAMING_FIELDS),
+      ...(fixture.protocol === 'HTTP/1.1' && FRAMING_FIELDS),
       ...HEAD_FIELDS,
       Cookie: 'a=b',
       Range: 'bytes=0-1',
@@ -179,7 +179,7 @@ export const FORM_CASES: ExchangeCases = {
       'X-Piko-Forward': 'true',
       'x-sum': '1',
     })
-    const peer = await scene.service.connection()
+    const peer = await fixture.service.connection()
     const { body, trailers } = await peer.message()
     expect([body.toString(), trailers]).toEqual(['a', ['x-sum: 1']])
     expect((await responds({ client, peer }, EMPTY)).status).toBe(200)

@@ -110,13 +110,13 @@ export const HEAD_CASES: ExchangeCases = {
     expect([status, service.accepted]).toEqual([431, 0])
   },
 
-  'a request with oversized or too many headers gets a 431': async (scene) => {
+  'a request with oversized or too many headers gets a 431': async (fixture) => {
     const large = 'v'.repeat(HEAD_BYTES_MAX / 2)
     for (const headers of [{ x: large, y: large }, fieldsOf(2_000)]) {
-      const client = scene.send('GET', headers)
+      const client = fixture.send('GET', headers)
       expect((await client.response()).status).toBe(431)
     }
-    expect(scene.service.accepted).toBe(0)
+    expect(fixture.service.accepted).toBe(0)
   },
 
   'response headers are forwarded up to the size limit, and cause a 502 above it': async ({
@@ -148,9 +148,9 @@ export const HEAD_CASES: ExchangeCases = {
     expect(numbered(2_100).filter((name) => headers[name] !== 'y')).toEqual([])
   },
 
-  'a response with too many headers causes a 502, and the agent logs why': async (scene) => {
-    const { log } = await scene.serve(scene.service)
-    expect((await responds(await scene.open('GET'), responseWith(10_001))).status).toBe(502)
+  'a response with too many headers causes a 502, and the agent logs why': async (fixture) => {
+    const { log } = await fixture.serve(fixture.service)
+    expect((await responds(await fixture.open('GET'), responseWith(10_001))).status).toBe(502)
     expect((await log.entry('service failed', () => true))['reason']).toMatch(/fields/)
   },
 }

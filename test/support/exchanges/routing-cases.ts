@@ -62,20 +62,20 @@ export const ROUTING_CASES: ExchangeCases = {
     expect(['ababab', 'bababa']).toContain(names)
   },
 
-  'a draining agent gets no new requests and completes those in flight': async (scene) => {
+  'a draining agent gets no new requests and completes those in flight': async (fixture) => {
     let finish: (() => void) | undefined
     const service = await startService(({ url }, response) => {
       response.flushHeaders()
       if (url === '/slow') finish = () => response.end('slow')
       else response.end('leaving')
     })
-    const leaving = await scene.serve(service, ['--grace-period', '1m'])
-    const slow = scene.send('GET', {}, '/slow')
+    const leaving = await fixture.serve(service, ['--grace-period', '1m'])
+    const slow = fixture.send('GET', {}, '/slow')
     await slow.head()
-    await scene.serve(await named('other'))
+    await fixture.serve(await named('other'))
     const stopped = leaving.stop()
-    await expect.poll(async () => (await scene.get()).body).toBe('other')
-    for (let i = 0; i < 4; i++) expect((await scene.get()).body).toBe('other')
+    await expect.poll(async () => (await fixture.get()).body).toBe('other')
+    for (let i = 0; i < 4; i++) expect((await fixture.get()).body).toBe('other')
     finish?.()
     expect((await slow.rest()).body).toBe('slow')
     await stopped

@@ -4,7 +4,7 @@ import type { HttpService } from '../http/http-service.ts'
 import { lineValue } from '../http/wire.ts'
 import type { ClientExchange } from './client-exchange.ts'
 import {
-  breaksOff,
+  waitForAbort,
   chunk,
   NO_SERVICE,
   ok,
@@ -14,7 +14,7 @@ import {
   type ExchangeCases,
 } from './exchange-case.ts'
 import { WEBSOCKET } from './exchange-client.ts'
-import { idle, type Scene } from './scene.ts'
+import { idle, type Fixture } from './fixture.ts'
 
 export const SWITCH =
   'HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n'
@@ -50,7 +50,7 @@ export function withEcho(service: HttpService): HttpService {
   return service
 }
 
-async function switched({ open }: Scene) {
+async function switched({ open }: Fixture) {
   const opened = await open(WEBSOCKET)
   opened.peer.send(`${SWITCH}\r\n`)
   await opened.client.head()
@@ -59,21 +59,21 @@ async function switched({ open }: Scene) {
 
 /** WebSockets: bytes pass unchanged in both directions, and each direction closes separately. */
 export const WEBSOCKET_CASES: ExchangeCases = {
-  'a WebSocket carries 100 messages and a close code alongside other requests': async (scene) => {
-    await scene.serve(
+  'a WebSocket carries 100 messages and a close code alongside other requests': async (fixture) => {
+    await fixture.serve(
       withEcho(await startService((_request, response) => void response.end('page'))),
     )
-    const client = scene.send(WEBSOCKET, {}, '/x?y=z')
-    expect((await client.head()).status).toBe(SWITCHED[scene.protocol])
+    const client = fixture.send(WEBSOCKET, {}, '/x?y=z')
+    expect((await client.head()).status).toBe(SWITCHED[fixture.protocol])
     for (let i = 0; i < 100; i++) await echoes(client, `${i} ${'x'.repeat((i * 997) % 70_000)}`)
-    expect((await scene.get()).body).toBe('page')
+    expect((await fixture.get()).body).toBe('page')
     await echoes(client, '\x10\xe1so long', CLOSE)
     expect(await client.rest()).toMatchObject({ ending: 'whole', body: '' })
   },
 
-  'the WebSocket handshake is translated between protocols with its headers': async (scene) => {
+  'the WebSocket handshake is translated between protocols with its headers': async (fixture) => {
     const fields = { 'sec-websocket-protocol': 'chat', 'x-own': '1' }
-    const { client, peer, start, lines } = await scene.open(WEBSOCKET, fields, '/chat')
+    const { client, peer, start, lines } = await fixture.open(WEBSOCKET, fields, '/chat')
     expect(start).toBe('GET /chat HTTP/1.1')
     const names = ['connection', 'upgrade', ...Object.keys(fields)]
     expect(names.map((name) => lineValue(lines, name))).toEqual([
@@ -90,8 +90,8 @@ export const WEBSOCKET_CASES: ExchangeCases = {
     const ofProtocol = {
       'HTTP/1.1': { connection: 'Upgrade', upgrade: 'websocket', 'sec-websocket-accept': 'x' },
       'HTTP/2': { ':status': 200, date: expect.any(String) },
-    }[scene.protocol]
-    expect(status).toBe(SWITCHED[scene.protocol])
+    }[fixture.protocol]
+    expect(status).toBe(SWITCHED[fixture.protocol])
     expect(Object.fromEntries(Object.entries(headers))).toEqual({ ...fields, ...ofProtocol })
   },
 
@@ -102,19 +102,19 @@ export const WEBSOCKET_CASES: ExchangeCases = {
     expect([await client.take(10), await peer.until('up')]).toEqual(['early down', 'early up'])
   },
 
-  'early data cannot smuggle a request if the service declines the upgrade': async (scene) => {
-    const { client, peer } = await scene.open(WEBSOCKET)
+  'early data cannot smuggle a request if the service declines the upgrade': async (fixture) => {
+    const { client, peer } = await fixture.open(WEBSOCKET)
     client.sender.write('GET /smuggled HTTP/1.1\r\nHost: a.example\r\n\r\n')
     // The bytes could have reached the service in the time of another request.
-    await responds(await scene.open('GET'), ok('other'))
+    await responds(await fixture.open('GET'), ok('other'))
     const { status } = await responds({ client, peer }, ok('no'))
     // In HTTP/2 a 200 would say that the WebSocket is open.
-    expect(status).toBe(scene.protocol === 'HTTP/2' ? 502 : 200)
-    expect([await peer.rest(), scene.service.accepted]).toEqual(['', 2])
+    expect(status).toBe(fixture.protocol === 'HTTP/2' ? 502 : 200)
+    expect([await peer.rest(), fixture.service.accepted]).toEqual(['', 2])
   },
 
-  'a WebSocket client can half-close and keep reading': async (scene) => {
-    const { client, peer } = await switched(scene)
+  'a WebSocket client can half-close and keep reading': async (fixture) => {
+    const { client, peer } = await switched(fixture)
     client.sender.write('last of the client')
     client.sender.end()
     expect(await peer.rest()).toBe('last of the client')
@@ -124,16 +124,16 @@ export const WEBSOCKET_CASES: ExchangeCases = {
     expect(await client.rest()).toMatchObject({ ending: 'whole', body: 'still talking' })
   },
 
-  'a reset on either side of a WebSocket reaches the other side': async (scene) => {
-    const first = await switched(scene)
+  'a reset on either side of a WebSocket reaches the other side': async (fixture) => {
+    const first = await switched(fixture)
     first.client.sender.cancel()
     expect([await first.peer.ending(), first.peer.pending]).toEqual(['reset', ''])
-    const second = await switched(scene)
+    const second = await switched(fixture)
     second.peer.reset()
-    expect(await breaksOff(scene, second.client)).toBe('')
+    expect(await waitForAbort(fixture, second.client)).toBe('')
   },
 
-  'a service can reject an upgrade, regardless of the response framing': async (scene) => {
+  'a service can reject an upgrade, regardless of the response framing': async (fixture) => {
     for (const [rest, body] of [
       ['Content-Length: 0\r\n\r\n', ''],
       ['Content-Length: 2\r\n\r\nno', 'no'],
@@ -141,18 +141,18 @@ export const WEBSOCKET_CASES: ExchangeCases = {
       ['\r\nno', 'no'],
     ]) {
       const response = `HTTP/1.1 401 Unauthorized\r\nWWW-Authenticate: Basic\r\n${rest}`
-      const seen = await responds(await scene.open(WEBSOCKET), response)
+      const seen = await responds(await fixture.open(WEBSOCKET), response)
       expect(seen).toMatchObject({ status: 401, ending: 'whole', body })
       expect(seen.headers['www-authenticate']).toBe('Basic')
     }
-    await idle(scene)
+    await idle(fixture)
   },
 
-  'a rejected upgrade is not in flight, even if the client never closes': async (scene) => {
-    const { client, peer } = await scene.open(WEBSOCKET)
+  'a rejected upgrade is not in flight, even if the client never closes': async (fixture) => {
+    const { client, peer } = await fixture.open(WEBSOCKET)
     peer.send('HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n')
     expect((await client.response()).status).toBe(403)
-    await idle(scene)
+    await idle(fixture)
   },
 
   'a WebSocket to an unreachable service gets a 502': async ({ serve, send }) => {

@@ -14,7 +14,7 @@ import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
 import { connectHttp2, headOf, openStream } from '../../support/http2/http2-client.ts'
 import { linkToken, openLink } from '../../support/auth/share-links.ts'
-import { CLUSTER_SECRET } from '../../support/auth/login-scene.ts'
+import { CLUSTER_SECRET } from '../../support/auth/login-fixture.ts'
 import { OpenIdProvider } from '../../support/auth/openid-provider.ts'
 import { settingsFile, startAgentOf, startNetworkAgent } from '../../support/piko/piko.ts'
 import { makeSigningKey, secondsFromNow, signToken } from '../../support/auth/token-keys.ts'
@@ -142,15 +142,15 @@ const WAYS = {
 }
 
 /** A cluster with all that the rows need, and what operators do there. */
-async function startScene(way) {
+async function startFixture(way) {
   const jwk = { ...providerKey.privateKey.export({ format: 'jwk' }), kid: 'a' }
   const { issuer } = await OpenIdProvider.start({ jwks: { keys: [jwk] } })
   const services = await startServices()
-  const judge = await HttpService.start((_, response) => response.writeHead(scene.verdict).end())
+  const judge = await HttpService.start((_, response) => response.writeHead(fixture.verdict).end())
   onTestFinished(async () => judge.close())
   const ports = await WAYS[way](settingsOf({ issuer }))
   const api = new ApiClient({ addresses: ports })
-  const scene = {
+  const fixture = {
     ports,
     services,
     issuer,
@@ -158,32 +158,32 @@ async function startScene(way) {
     verdict: 200,
     call: async (operation, params, body) => api.get(operation, { params, body }),
     rule: (body) => async (name) =>
-      scene.call('putAccessRule', { name }, { endpoint: `*${name}`, ...body }),
+      fixture.call('putAccessRule', { name }, { endpoint: `*${name}`, ...body }),
     service:
       (port = services.http.port) =>
       async (id) =>
-        scene.call(
+        fixture.call(
           'putService',
           { id },
           { via: 'site', target: `127.0.0.1:${port}`, protocol: 'http' },
         ),
-    block: async (id) => scene.call('blockEndpoint', { id }),
-    revoke: (sub) => async () => scene.call('revokeTokens', {}, { sub }),
+    block: async (id) => fixture.call('blockEndpoint', { id }),
+    revoke: (sub) => async () => fixture.call('revokeTokens', {}, { sub }),
     ask: async (id, path, headers) =>
       send(ports.proxy, {
         path,
         headers: { ...headers, 'x-piko-endpoint': '', host: `${id}.piko.test` },
       }),
   }
-  return scene
+  return fixture
 }
 
 /**
  * By endpoint: what is set up `before`, the `credentials` (by default a token), and the `change`
  * after which its connections are `lost` or `kept`. TLS connections go to a twin of the endpoint.
  */
-function rowsOf(scene) {
-  const { ports, issuer, judge, call, rule, service, block, revoke, ask } = scene
+function rowsOf(fixture) {
+  const { ports, issuer, judge, call, rule, service, block, revoke, ask } = fixture
   const tenantKey = makeSigningKey('HS256')
   const tenant = { auth: { hmac_secret_key: tenantKey.verifier }, domains: ['acme.test'] }
   const usersFile = settingsFile(HTPASSWD.bob)
@@ -309,7 +309,7 @@ function rowsOf(scene) {
     forward: {
       kinds: OF_HTTP,
       before: rule({ allow: ['forward'], forward_url: `http://127.0.0.1:${judge.port}` }),
-      change: () => (scene.verdict = 401),
+      change: () => (fixture.verdict = 401),
     },
     'service-same': { ...ofService, change: service() },
   }
@@ -319,15 +319,15 @@ function rowsOf(scene) {
 test.each(Object.keys(WAYS))(
   '%s: open connections are closed when they lose access, and all others stay open',
   async (way) => {
-    const scene = await startScene(way)
-    const { proxy, upstream } = scene.ports
-    const { lost, kept } = rowsOf(scene)
-    const last = { final: { change: scene.rule({ allow: [] }) } }
+    const fixture = await startFixture(way)
+    const { proxy, upstream } = fixture.ports
+    const { lost, kept } = rowsOf(fixture)
+    const last = { final: { change: fixture.rule({ allow: [] }) } }
     const rows = Object.entries({ ...lost, ...kept, ...last })
-    await startAgentOf(upstream, scene.services.http, {
+    await startAgentOf(upstream, fixture.services.http, {
       endpointIds: rows.map(([id]) => id).filter((id) => !id.startsWith('service-')),
     })
-    await startAgentOf(upstream, scene.services.tls, {
+    await startAgentOf(upstream, fixture.services.tls, {
       endpointIds: rows.flatMap(([id, { kinds }]) => (kinds === undefined ? `tls-${id}` : [])),
       settings: { protocol: 'tls' },
     })

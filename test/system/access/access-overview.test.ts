@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { freePorts } from '../../../benchmarks/free-ports.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
-import { startCrowdedNode } from '../../support/piko/crowded-node.ts'
+import { startNodeWithEndpoints } from '../../support/piko/node-with-endpoints.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
 import {
@@ -188,7 +188,7 @@ test('patterns, offline and blocked endpoints are listed, and follow rule change
 test('with 1,000 rules and 10,000 endpoints, the response is bounded and searchable', async () => {
   const access = Array.from({ length: 1_000 }, (_, i) => open(`device-*${999 - i}`))
   const { gossip, api, overview } = await start({ proxy: { auth, access } })
-  await startCrowdedNode(gossip, 10_000)
+  await startNodeWithEndpoints(gossip, 10_000)
   await expect
     .poll(async () => (await api.get('listEndpoints')).total, { timeout: 20_000 })
     .toBe(10_000)

@@ -37,7 +37,7 @@ const scoped = async (adminScopes, tenantId, claims = {}) =>
 const bearer = (token) => ({ authorization: `Bearer ${token}` })
 const fullToken = await signToken(adminKey, { piko: { admin: 'write' } })
 
-async function startScene(yaml = '') {
+async function startFixture(yaml = '') {
   const flags = [`--admin.auth.hmac-secret-key=${adminKey.verifier}`]
   const node = await startEnrollingNode('n1', flags, yaml)
   const admin = new ApiClient(node, bearer(fullToken))
@@ -70,7 +70,7 @@ async function readBody(response) {
 }
 
 test('each scope permits exactly its own operations, with and without a tenant', async () => {
-  const { send, addTenant } = await startScene()
+  const { send, addTenant } = await startFixture()
   await addTenant('acme')
   const wrong = []
   for (const scope of ADMIN_SCOPES) {
@@ -112,7 +112,7 @@ test('every scope has an operation, and only these operations have no scope', ()
 })
 
 test('outside the API, a scoped token can read only /metrics, with metrics:read', async () => {
-  const { send, addTenant } = await startScene()
+  const { send, addTenant } = await startFixture()
   await addTenant('acme')
   const tokens = [
     await scoped(ADMIN_SCOPES),
@@ -191,10 +191,10 @@ const BODIES = {
 const RANKS = { disconnectTunnel: 1, stopCapture: 1, removeAgent: 3 }
 
 test("a tenant's token neither sees nor changes another tenant", async () => {
-  const scene = await startScene('proxy: {tcp_port_range: 22000-22999}')
-  const { admin, send } = scene
-  const globex = await fillTenant(scene, 'globex', 'hidden')
-  const acme = await fillTenant(scene, 'acme', 'visible')
+  const fixture = await startFixture('proxy: {tcp_port_range: 22000-22999}')
+  const { admin, send } = fixture
+  const globex = await fillTenant(fixture, 'globex', 'hidden')
+  const acme = await fillTenant(fixture, 'acme', 'visible')
   const query = { types: 'endpoint.online' }
   await expect.poll(async () => (await admin.get('listEvents', { query })).events.length).toBe(4)
   const exportGlobex = async () => {
@@ -245,7 +245,7 @@ test("a tenant's token neither sees nor changes another tenant", async () => {
 const DENIED = { status: 403, body: { code: 'insufficient-scope' } }
 
 test('a signup backend manages tenants without keys, and nothing that widens its rights', async () => {
-  const { as, addTenant } = await startScene()
+  const { as, addTenant } = await startFixture()
   await addTenant('keyed')
   const api = await as(['tenant:write', 'join-key:write', 'service:write', 'device:read'])
   const params = { id: 'acme' }
@@ -288,7 +288,7 @@ test('without a quorum, a scoped deletion of a tenant names the way out', async 
 })
 
 test('a scoped token cannot write or change a rule that acts on the node', async () => {
-  const { as, admin } = await startScene()
+  const { as, admin } = await startFixture()
   const api = await as(['rule:write'])
   const params = { name: 'a' }
   const forward = { endpoint: 'a', allow: ['forward'], forward_url: 'http://127.0.0.1:9/' }
@@ -302,7 +302,7 @@ test('a scoped token cannot write or change a rule that acts on the node', async
 })
 
 test('a scoped token can be revoked, and cannot shorten a revocation', async () => {
-  const { as, addTenant } = await startScene()
+  const { as, addTenant } = await startFixture()
   await addTenant('acme')
   const api = await as(['token:write'], 'acme', { jti: 'own' })
   const early = { jti: 'leaked', expires_at: '2099-01-01T00:00:00Z' }
@@ -314,7 +314,7 @@ test('a scoped token can be revoked, and cannot shorten a revocation', async () 
 })
 
 test("a bound token cannot use up the cluster's limits", async () => {
-  const { as, addTenant, admin } = await startScene()
+  const { as, addTenant, admin } = await startFixture()
   await addTenant('acme')
   const api = await as(['capture:write', 'rule:write'], 'acme')
   const FULL = { status: 409, body: { code: 'limit-reached' } }
@@ -328,7 +328,7 @@ test("a bound token cannot use up the cluster's limits", async () => {
 })
 
 test("a bound token's streams are limited, and close when its tenant is deleted", async () => {
-  const { node, addTenant, admin } = await startScene()
+  const { node, addTenant, admin } = await startFixture()
   await addTenant('acme')
   let headers = bearer(await scoped(['event:read'], 'acme'))
   const url = `http://127.0.0.1:${node.addresses.admin.port}/api/v1/events`
@@ -344,7 +344,7 @@ test("a bound token's streams are limited, and close when its tenant is deleted"
 })
 
 test('a rule with many wildcards does not block the node', async () => {
-  const { as, addTenant } = await startScene()
+  const { as, addTenant } = await startFixture()
   await addTenant('acme')
   const api = await as(['rule:write'], 'acme')
   const body = { endpoint: `${'*a'.repeat(20)}*b*`, allow: [] }
@@ -354,11 +354,11 @@ test('a rule with many wildcards does not block the node', async () => {
 })
 
 test('a bound token is rejected where its tenant is missing or cannot be isolated', async () => {
-  const { as } = await startScene()
+  const { as } = await startFixture()
   for (const tenant of ['acme', '*'])
     expect(await (await as(['rule:read'], tenant)).call('listAccessRules')).toMatchObject(DENIED)
 
-  const shared = await startScene('upstream: {tenant_namespaces: false}')
+  const shared = await startFixture('upstream: {tenant_namespaces: false}')
   await shared.addTenant('acme')
   const api = await shared.as(['endpoint:write'], 'acme')
   expect(await api.call('blockEndpoint', { params: { id: 'shop' } })).toMatchObject(DENIED)
@@ -370,7 +370,7 @@ test.each([
   { admin_scopes: ['node:read'], endpoints: 'none', admin: 'write' },
   { admin_scopes: ['node:read'], endpoints: 'none', tenant_id: '' },
 ])('the malformed claim %j is rejected', async (piko) => {
-  const { send } = await startScene()
+  const { send } = await startFixture()
   expect((await send(await signToken(adminKey, { piko }), 'GET', '/api/v1/nodes')).status).toBe(401)
 })
 
@@ -378,7 +378,7 @@ test("an issuer's mapping grants scopes for the tenant that a claim names", asyn
   const key = makeSigningKey('RS256')
   const keys = await KeyServer.start()
   keys.serve({ a: key })
-  const { node, addTenant } = await startScene(`
+  const { node, addTenant } = await startFixture(`
 admin:
   auth:
     issuers:
@@ -396,15 +396,15 @@ admin:
 })
 
 test('the CLI creates a bound token, whose commands need no --tenant', async () => {
-  const scene = await startScene('proxy: {tcp_port_range: 23000-23999}')
-  await fillTenant(scene, 'acme', 'visible')
+  const fixture = await startFixture('proxy: {tcp_port_range: 23000-23999}')
+  await fillTenant(fixture, 'acme', 'visible')
   const create = async (flags) => runPiko(`token create --key=${adminKey.verifier} ${flags}`)
   const { stdout: token, stderr } = await create(
     '--admin endpoint:read,join-key:write --tenant acme',
   )
   expect(stderr).not.toContain('warning')
   const piko = async (line) =>
-    runPiko(`${line} ${atNode(scene.node)}`, { env: { PIKO_ADMIN_TOKEN: token.trim() } })
+    runPiko(`${line} ${atNode(fixture.node)}`, { env: { PIKO_ADMIN_TOKEN: token.trim() } })
   for (const line of ['endpoint list', 'endpoint get shop', 'join-key list'])
     await eventually(async () =>
       expect(await piko(line)).toMatchObject({ code: 0, stdout: /shop/ }),

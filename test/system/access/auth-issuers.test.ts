@@ -70,7 +70,7 @@ async function statusesOf(node: RunningServer, token: string, namespace = 'shop'
 }
 
 test("an issuer's tokens get their permissions only from mappings, and static keys keep working", async () => {
-  const [one, two, stranger] = await Promise.all([startIssuer(), startIssuer(), startIssuer()])
+  const [one, two, unlisted] = await Promise.all([startIssuer(), startIssuer(), startIssuer()])
   const own = makeSigningKey('HS256')
   const auth = { hmac_secret_key: own.verifier, issuers: [one.settings, two.settings] }
   const node = await startServer([], onAllPorts(auth))
@@ -86,12 +86,12 @@ test("an issuer's tokens get their permissions only from mappings, and static ke
     'no audience': one.sign({ aud: undefined }),
     'no expiry': one.sign({ exp: undefined }),
     'the wrong issuer for the key': one.sign({ iss: two.settings.issuer }),
-    'an issuer that is not listed': stranger.sign(),
+    'an issuer that is not listed': unlisted.sign(),
   }
   for (const [what, token] of Object.entries(refused)) {
     expect([what, ...(await statusesOf(node, await token))]).toEqual([what, 401, 401, 401])
   }
-  expect(stranger.asked).toEqual([])
+  expect(unlisted.asked).toEqual([])
   // The three ports share one load: the metadata and the keys.
   expect(one.asked).toHaveLength(2)
 })

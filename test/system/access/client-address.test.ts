@@ -47,8 +47,8 @@ async function addressOf(node, at, headers) {
 
 test('behind HAProxy and nginx, access rules and logs use the real client IP', async ({ skip }) => {
   skipWithout('loopback range')
-  const obstacle = whyNoProgram('haproxy') ?? whyNoProgram('nginx')
-  if (obstacle !== undefined) skip(obstacle)
+  const skipReason = whyNoProgram('haproxy') ?? whyNoProgram('nginx')
+  if (skipReason !== undefined) skip(skipReason)
   const trust = { trusted_proxies: ['127.0.0.8', '127.0.0.9'], trusted_hops: 2 }
   const access = [{ endpoint: '*', allow: ['public'], networks: ['127.0.0.2', '127.0.0.8/31'] }]
   const node = await startServer(

@@ -217,8 +217,8 @@ test('strict: a trusted proxy reports only the client IP and the scheme', async 
 test('the recommended nginx.conf removes the common identity headers, and strict removes the rest', async ({
   skip,
 }) => {
-  const obstacle = whyNoProgram('nginx')
-  if (obstacle !== undefined) skip(obstacle)
+  const skipReason = whyNoProgram('nginx')
+  if (skipReason !== undefined) skip(skipReason)
   const trusting = ['--proxy.trusted-proxies', '127.0.0.1']
   const node = await startServer(trusting)
   await startAgent(node.addresses.upstream, await startFieldService())

@@ -72,17 +72,17 @@ test.each([
   )
   await started
   const node = server.components
-  const check = (scene) => {
-    node.accessRules.configure(scene.rules)
-    node.table.tlsEndpoints[scene.isTlsPassthrough ? 'add' : 'delete']('n2', ID)
-    node.proxy.tcpPorts.list = () => scene.ports.map((one) => ({ number: 1, port: one }))
+  const check = (fixture) => {
+    node.accessRules.configure(fixture.rules)
+    node.table.tlsEndpoints[fixture.isTlsPassthrough ? 'add' : 'delete']('n2', ID)
+    node.proxy.tcpPorts.list = () => fixture.ports.map((one) => ({ number: 1, port: one }))
     const { summary, openings, isOpenToTcpClients } = new NodeExposure(node).describe(ID)
     const { access } = describeAnonymousAccess(node, ID)
-    const insider = probe(node, scene, INSIDER)
+    const insider = probe(node, fixture, INSIDER)
     expect(listKinds(openings)).toEqual(insider.kinds)
     expect(['public', 'mixed'].includes(access)).toBe(insider.kinds.size > 0)
     for (const clientIp of OUTSIDERS) {
-      const { kinds, reachesAllPaths, opensTcp } = probe(node, scene, clientIp)
+      const { kinds, reachesAllPaths, opensTcp } = probe(node, fixture, clientIp)
       expect(listKinds(openings.filter(admitsAll))).toEqual(kinds)
       expect(summary.level === 'public').toBe(reachesAllPaths || kinds.has('tcp-port'))
       expect([access === 'public', isOpenToTcpClients]).toEqual([reachesAllPaths, opensTcp])

@@ -18,8 +18,8 @@ import {
   NEW_KEY,
   OLD_KEY,
   PORT_KEY,
-  startTenantScene,
-} from '../../support/piko/tenant-scene.ts'
+  startTenantFixture,
+} from '../../support/piko/tenant-fixture.ts'
 
 /** A connection of `piko forward` or the SDK outlives its key, if it has a successor token. */
 
@@ -31,38 +31,38 @@ async function expectServiceClosed({ service }, remaining = 0): Promise<void> {
 }
 
 test('connections resume at another node, and only a silent one is cancelled', async () => {
-  const scene = await startTenantScene({ nodeCount: 2 })
-  await scene.connect({ sub: 'eve' })
-  scene.clientLink.stall()
-  const { client, tokenFile } = await scene.connect()
+  const fixture = await startTenantFixture({ nodeCount: 2 })
+  await fixture.connect({ sub: 'eve' })
+  fixture.clientLink.stall()
+  const { client, tokenFile } = await fixture.connect()
   writeFileSync(tokenFile, await signToken(NEW_KEY, ANN))
-  scene.clientLink.route = scene.nodes[0].addresses.proxy
-  await scene.trust(NEW_KEY)
+  fixture.clientLink.route = fixture.nodes[0].addresses.proxy
+  await fixture.trust(NEW_KEY)
   await expectEcho(client)
-  await expectServiceClosed(scene, 1)
+  await expectServiceClosed(fixture, 1)
   await expectEcho(client)
-  expect(scene.entry.log.fieldsOf(PAUSED)).toMatchObject([{ connections: 2 }])
+  expect(fixture.entry.log.fieldsOf(PAUSED)).toMatchObject([{ connections: 2 }])
 })
 
 test.each([0, 1])(
   'revoking a removed key keeps it out, and spares a connection that resumed at node %d',
   async (index) => {
-    const scene = await startTenantScene({ nodeCount: 2 })
-    const { client, tokenFile } = await scene.connect()
+    const fixture = await startTenantFixture({ nodeCount: 2 })
+    const { client, tokenFile } = await fixture.connect()
     writeFileSync(tokenFile, await signToken(NEW_KEY, ANN))
-    scene.clientLink.route = scene.nodes[index].addresses.proxy
-    await scene.trust(NEW_KEY)
-    await scene.entry.log.logged(PAUSED)
+    fixture.clientLink.route = fixture.nodes[index].addresses.proxy
+    await fixture.trust(NEW_KEY)
+    await fixture.entry.log.logged(PAUSED)
     await expectEcho(client)
 
     const key = formatKeyFingerprint(hashKey(createPublicKey(OLD_KEY.verifier)))
-    const { stdout, stderr } = await runPiko(`key revoke ${key} ${atNode(scene.entry)}`)
+    const { stdout, stderr } = await runPiko(`key revoke ${key} ${atNode(fixture.entry)}`)
     expect(stdout).toContain(`key "${key}" revoked`)
     expect(stderr).toMatch(/^piko: no node has this key loaded, as expected/m)
 
-    await scene.trust(OLD_KEY, NEW_KEY)
+    await fixture.trust(OLD_KEY, NEW_KEY)
     const token = await signToken(OLD_KEY, ANN)
-    for (const { addresses } of scene.nodes) {
+    for (const { addresses } of fixture.nodes) {
       const url = `http://127.0.0.1:${addresses.proxy.port}`
       await expect(dial(ENDPOINT, { url, tenantId: 'acme', token })).rejects.toThrow('revoked')
     }
@@ -71,9 +71,9 @@ test.each([0, 1])(
 )
 
 test('an SDK connection carries no byte until its callback has returned a new token', async () => {
-  const scene = await startTenantScene({ limits: { requests_in_flight: 1 } })
+  const fixture = await startTenantFixture({ limits: { requests_in_flight: 1 } })
   let token = signToken(OLD_KEY, ANN)
-  const url = `http://127.0.0.1:${scene.clientLink.address.port}`
+  const url = `http://127.0.0.1:${fixture.clientLink.address.port}`
   const connection = await dial(ENDPOINT, { url, tenantId: 'acme', token: async () => token })
   onTestFinished(() => void connection.destroy())
   for (const text of ['a', 'b']) {
@@ -82,13 +82,13 @@ test('an SDK connection carries no byte until its callback has returned a new to
   }
   let provide
   token = new Promise((resolve) => (provide = resolve))
-  scene.clientLink.stall()
-  await scene.trust(NEW_KEY)
-  await scene.entry.log.logged(PAUSED)
+  fixture.clientLink.stall()
+  await fixture.trust(NEW_KEY)
+  await fixture.entry.log.logged(PAUSED)
   connection.write('c')
-  scene.clientLink.resume()
-  await expect.poll(async () => metricOf(scene.entry, 'piko_proxy_requests_in_flight')).toBe(0)
-  expect([...scene.service.sockets][0].bytesRead).toBe(2)
+  fixture.clientLink.resume()
+  await expect.poll(async () => metricOf(fixture.entry, 'piko_proxy_requests_in_flight')).toBe(0)
+  expect([...fixture.service.sockets][0].bytesRead).toBe(2)
   provide(await signToken(NEW_KEY, ANN))
   expect(String((await once(connection, 'data'))[0])).toBe('c')
 })
@@ -101,21 +101,21 @@ test.each([
   ['other endpoints', NEW_KEY, { ...ANN, piko: { endpoints: ['other'] } }],
   ['no tenant', PORT_KEY, ANN],
 ])('a connection is reset if its forward has %s', async (_, key, claims) => {
-  const scene = await startTenantScene()
-  const { client, tokenFile } = await scene.connect()
+  const fixture = await startTenantFixture()
+  const { client, tokenFile } = await fixture.connect()
   writeFileSync(tokenFile, await signToken(key, claims))
-  await scene.trust(NEW_KEY)
+  await fixture.trust(NEW_KEY)
   expect(await client.ending()).toBe('reset')
-  await expectServiceClosed(scene)
+  await expectServiceClosed(fixture)
 })
 
 test('a connection whose token has no subject is not paused', async () => {
-  const scene = await startTenantScene()
-  const { client, tokenFile } = await scene.connect({ sub: undefined })
+  const fixture = await startTenantFixture()
+  const { client, tokenFile } = await fixture.connect({ sub: undefined })
   writeFileSync(tokenFile, await signToken(NEW_KEY, { sub: undefined }))
-  await scene.trust(NEW_KEY)
+  await fixture.trust(NEW_KEY)
   expect(await client.ending()).toBe('reset')
-  expect(scene.entry.log.count(PAUSED)).toBe(0)
+  expect(fixture.entry.log.count(PAUSED)).toBe(0)
 })
 
 test.each([
@@ -123,54 +123,54 @@ test.each([
   ['blockEndpoint', { params: { id: ENDPOINT }, query: { tenant: 'acme' } }],
   ['deleteTenant', { params: { id: 'acme' } }],
 ])('%s resets a connection although its forward has a new token', async (operation, call) => {
-  const scene = await startTenantScene()
-  const { client, tokenFile } = await scene.connect({ ...ANN, jti: 'old' })
+  const fixture = await startTenantFixture()
+  const { client, tokenFile } = await fixture.connect({ ...ANN, jti: 'old' })
   writeFileSync(tokenFile, await signToken(NEW_KEY, ANN))
-  await scene.api.get(operation, call)
+  await fixture.api.get(operation, call)
   expect(await client.ending()).toBe('reset')
-  await expectServiceClosed(scene)
-  expect(scene.entry.log.count(PAUSED)).toBe(0)
+  await expectServiceClosed(fixture)
+  expect(fixture.entry.log.count(PAUSED)).toBe(0)
 })
 
 test('a connection that is interrupted during the removal resumes afterwards', async () => {
-  const scene = await startTenantScene()
-  const { client, tokenFile, log } = await scene.connect()
+  const fixture = await startTenantFixture()
+  const { client, tokenFile, log } = await fixture.connect()
   writeFileSync(tokenFile, await signToken(NEW_KEY, ANN))
-  scene.clientLink.takeDown()
+  fixture.clientLink.takeDown()
   await log.logged('waiting to resume a connection')
-  await scene.trust(NEW_KEY)
-  scene.clientLink.bringUp()
+  await fixture.trust(NEW_KEY)
+  fixture.clientLink.bringUp()
   await expectEcho(client)
   expect(log.messages).toContain('connection resumed')
 })
 
 test('a forward that missed the rotation does not get its address banned', async () => {
-  const scene = await startTenantScene({ flags: ['--proxy.limits.exempt=192.0.2.1/32'] })
+  const fixture = await startTenantFixture({ flags: ['--proxy.limits.exempt=192.0.2.1/32'] })
   countStrikesInOneWindow()
-  const { address } = await scene.connect()
+  const { address } = await fixture.connect()
   const clients = await Promise.all(Array.from({ length: 105 }, async () => dialPort(address)))
   await Promise.all(clients.map(expectEcho))
-  await scene.trust(NEW_KEY)
+  await fixture.trust(NEW_KEY)
   const endings = await Promise.all(clients.map(async (client) => client.ending()))
   expect(new Set(endings)).toEqual(new Set(['reset']))
-  expect(await metricOf(scene.entry, 'piko_limits_exceeded_total{limit="bad_tokens"')).toBe(0)
+  expect(await metricOf(fixture.entry, 'piko_limits_exceeded_total{limit="bad_tokens"')).toBe(0)
 })
 
 test.each([
   ['continue with a new token', NEW_KEY, 'echoed'],
   ['all end with the old token', OLD_KEY, 'reset'],
 ])('with a token directory, connections %s', async (_, key, outcome) => {
-  const scene = await startTenantScene()
+  const fixture = await startTenantFixture()
   const tokenDir = makeStateDir()
   const tokenFile = join(tokenDir, 'acme.token')
   writeFileSync(tokenFile, await signToken(OLD_KEY, ANN))
   const flags = ['--connect.tenant-id=acme']
-  const { address } = await startForward(scene.clientLink.address, { flags }, { tokenDir })
+  const { address } = await startForward(fixture.clientLink.address, { flags }, { tokenDir })
   const clients = await Promise.all(Array.from({ length: 20 }, async () => dialPort(address)))
   await Promise.all(clients.map(expectEcho))
   writeFileSync(tokenFile, await signToken(key, ANN))
-  await scene.trust(NEW_KEY)
-  await scene.entry.log.logged(PAUSED)
+  await fixture.trust(NEW_KEY)
+  await fixture.entry.log.logged(PAUSED)
   const outcomes = clients.map(async (client) =>
     key === NEW_KEY ? expectEcho(client).then(() => 'echoed') : client.ending(),
   )

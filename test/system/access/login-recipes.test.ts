@@ -8,10 +8,10 @@ import {
   AD_FS,
   ENTRA,
   type ProviderQuirks,
-  ImitatedProvider,
+  FakeProvider,
   TENANT_ID,
-} from '../../support/auth/imitated-provider.ts'
-import { CLIENT_SECRET, LoginScene, Visitor } from '../../support/auth/login-scene.ts'
+} from '../../support/auth/fake-provider.ts'
+import { CLIENT_SECRET, LoginFixture, Visitor } from '../../support/auth/login-fixture.ts'
 
 /** The manual's settings for Entra and AD FS, at a provider that imitates them. */
 
@@ -19,29 +19,29 @@ const GROUP_RULE = { endpoint: 'wiki', allow: ['login'], claims: { groups: ['sta
 
 async function start(heading: string, quirks: ProviderQuirks, more = {}) {
   const { proxy } = parse(guideBlocks('docs/manage/identity-providers.md', heading, 'yaml')[0])
-  const provider = await ImitatedProvider.start(quirks)
-  const scene = await LoginScene.with(provider)
+  const provider = await FakeProvider.start(quirks)
+  const fixture = await LoginFixture.with(provider)
   const issuer = provider.origin + new URL(proxy.login.issuer).pathname
   delete proxy.login.client_secret_file
   const login = { ...proxy.login, issuer, client_secret: CLIENT_SECRET, ...more }
-  // The scene has an agent for www.
+  // The fixture has an agent for www.
   for (const rule of proxy.access) rule.endpoint = rule.endpoint.replace('tools', 'www')
-  const node = await scene.startNode({ login, access: [...proxy.access, GROUP_RULE] })
+  const node = await fixture.startNode({ login, access: [...proxy.access, GROUP_RULE] })
   /** The status, and with 200 the name, address and groups that the service got. */
   const outcome = ({ status }) => {
     if (status !== 200) return [status]
-    const { headers } = scene.service.requests.at(-1)
+    const { headers } = fixture.service.requests.at(-1)
     return [status, ...['user', 'email', 'groups'].map((name) => headers[`x-forwarded-${name}`])]
   }
   const logIn = async (endpoint: string, user: string) =>
-    outcome(await new Visitor(scene).logIn(scene.url(endpoint), user))
+    outcome(await new Visitor(fixture).logIn(fixture.url(endpoint), user))
   const call = async (token: Promise<string>) =>
     outcome(
-      await new Visitor(scene).request(scene.url('www', '/mcp'), {
+      await new Visitor(fixture).request(fixture.url('www', '/mcp'), {
         authorization: `Bearer ${await token}`,
       }),
     )
-  return { provider, scene, node, logIn, call, clientId: login.client_id }
+  return { provider, fixture, node, logIn, call, clientId: login.client_id }
 }
 
 test('Entra: app roles grant access, the username is forwarded, and the email claim is ignored', async () => {
@@ -76,25 +76,25 @@ test('Entra: up to 200 groups work; beyond that only roles grant access, and the
 })
 
 test('Entra: revoking a username invalidates both sessions and access tokens, although their sub claims differ', async () => {
-  const { provider, scene, node, call, clientId } = await start('Microsoft Entra ID', ENTRA)
-  const visitor = new Visitor(scene)
-  expect((await visitor.logIn(scene.url('grafana'), 'alice')).status).toBe(200)
+  const { provider, fixture, node, call, clientId } = await start('Microsoft Entra ID', ENTRA)
+  const visitor = new Visitor(fixture)
+  expect((await visitor.logIn(fixture.url('grafana'), 'alice')).status).toBe(200)
   const token = provider.accessToken('alice', clientId, { sub: provider.subjectOf('alice', 'api') })
   await new ApiClient(node).call('revokeTokens', { body: { sub: 'alice@example.com' } })
-  expect((await visitor.request(scene.url('grafana'), {})).status).toBe(401)
+  expect((await visitor.request(fixture.url('grafana'), {})).status).toBe(401)
   expect(await call(token)).toEqual([401])
-  expect((await visitor.logIn(scene.url('grafana'), 'alice')).status).toBe(200)
+  expect((await visitor.logIn(fixture.url('grafana'), 'alice')).status).toBe(200)
 })
 
 test("Entra: revoking an account name ends only its user's sessions", async () => {
-  const { scene, node } = await start('Microsoft Entra ID', ENTRA)
-  const [alice, bob] = [new Visitor(scene), new Visitor(scene)]
-  expect((await alice.logIn(scene.url('wiki'), 'alice')).status).toBe(200)
-  await bob.logIn(scene.url('wiki'), 'bob')
+  const { fixture, node } = await start('Microsoft Entra ID', ENTRA)
+  const [alice, bob] = [new Visitor(fixture), new Visitor(fixture)]
+  expect((await alice.logIn(fixture.url('wiki'), 'alice')).status).toBe(200)
+  await bob.logIn(fixture.url('wiki'), 'bob')
   const sub = toAccountName('alice@example.com')
   await new ApiClient(node).call('revokeTokens', { body: { sub } })
-  expect((await alice.request(scene.url('wiki'), {})).status).toBe(401)
-  expect((await bob.request(scene.url('wiki'), {})).status).toBe(200)
+  expect((await alice.request(fixture.url('wiki'), {})).status).toBe(401)
+  expect((await bob.request(fixture.url('wiki'), {})).status).toBe(200)
 })
 
 test('AD FS: groups grant access, including a single group, although userinfo rejects the token', async () => {
@@ -130,12 +130,12 @@ test('AD FS: without the allatclaims scope the user has no groups, because useri
 })
 
 test('AD FS: access tokens must carry the access token issuer, not the ID token issuer', async () => {
-  const { provider, scene, call } = await start('AD FS', AD_FS)
-  const token = async (more = {}) => provider.accessToken('alice', scene.url('www', '/mcp'), more)
+  const { provider, fixture, call } = await start('AD FS', AD_FS)
+  const token = async (more = {}) => provider.accessToken('alice', fixture.url('www', '/mcp'), more)
   expect(await call(token())).toEqual([200, 'alice@example.com', undefined, 'ops,staff'])
   expect(await call(token({ iss: provider.issuer }))).toEqual([401])
-  const { text } = await new Visitor(scene).request(
-    scene.url('www', '/.well-known/oauth-protected-resource'),
+  const { text } = await new Visitor(fixture).request(
+    fixture.url('www', '/.well-known/oauth-protected-resource'),
     {},
   )
   expect(JSON.parse(text).authorization_servers).toEqual([provider.issuer])

@@ -9,17 +9,17 @@ import { serverConfig } from '#server/settings.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { TestCa } from '../../support/tls/certificates.ts'
 import { adminPage, metricOf } from '../../support/piko/cluster.ts'
-import { CLIENT_SECRET, CLUSTER_SECRET, LoginScene } from '../../support/auth/login-scene.ts'
-import { NAVIGATION, Visitor, type NodeOptions } from '../../support/auth/login-scene.ts'
+import { CLIENT_SECRET, CLUSTER_SECRET, LoginFixture } from '../../support/auth/login-fixture.ts'
+import { NAVIGATION, Visitor, type NodeOptions } from '../../support/auth/login-fixture.ts'
 import { startTcpAgent, WORKERS } from '../../support/piko/piko.ts'
-import { visitTls } from '../../support/tls/tls-visit.ts'
+import { probeTls } from '../../support/tls/tls-probe.ts'
 
 /** `proxy.login` and `admin.login` against a real provider; test/browser has them in Chromium. */
 
 async function start(options: NodeOptions = {}) {
-  const scene = await LoginScene.start()
-  const node = await scene.startNode(options)
-  return { scene, node, visitor: new Visitor(scene), seen: scene.service.requests }
+  const fixture = await LoginFixture.start()
+  const node = await fixture.startNode(options)
+  return { fixture, node, visitor: new Visitor(fixture), seen: fixture.service.requests }
 }
 
 /** Moves the clock of the nodes in this process. */
@@ -32,8 +32,8 @@ function later(ms: number): void {
 const POST = { method: 'POST' }
 
 test("login: the service gets the user's identity headers, but never Piko's cookies", async () => {
-  const { scene, node, visitor, seen } = await start()
-  const url = scene.url('grafana', '/d/1?x=%20y')
+  const { fixture, node, visitor, seen } = await start()
+  const url = fixture.url('grafana', '/d/1?x=%20y')
   expect((await visitor.request(url, { accept: 'text/html' })).status).toBe(401)
   expect((await visitor.request(url, NAVIGATION, POST)).status).toBe(401)
   expect(seen).toEqual([])
@@ -44,7 +44,7 @@ test("login: the service gets the user's identity headers, but never Piko's cook
   })
   const cookie = `a=1; ${visitor.cookieFor(url)}; b=2`
   await visitor.request(url, { cookie })
-  await visitor.request(scene.url('grafana', '/open'), { cookie })
+  await visitor.request(fixture.url('grafana', '/open'), { cookie })
   await visitor.request(url, { cookie, 'x-piko-endpoint': 'www' })
   expect(seen.slice(1).map(({ headers }) => headers.cookie)).toEqual(Array(3).fill('a=1; b=2'))
   expect(await metricOf(node, 'piko_logins_total{port="proxy",outcome="done"}')).toBe(1)
@@ -52,8 +52,8 @@ test("login: the service gets the user's identity headers, but never Piko's cook
 })
 
 test('login: a session cookie is bound to one host and endpoint, and cannot be swapped with a hand-off ticket or OAuth state parameter', async () => {
-  const { scene, visitor, seen } = await start()
-  const wiki = scene.url('wiki')
+  const { fixture, visitor, seen } = await start()
+  const wiki = fixture.url('wiki')
   const callback = await visitor.callbackUrl(wiki, 'alice')
   const handOff = new URL((await visitor.request(callback)).next)
   await visitor.request(handOff)
@@ -61,7 +61,7 @@ test('login: a session cookie is bound to one host and endpoint, and cannot be s
   const [, session] = /session=([^;]+)/.exec(cookie) ?? []
   const [state, ticket] = [callback.searchParams.get('state'), handOff.searchParams.get('ticket')]
   for (const [url, headers] of [
-    [scene.url('grafana'), { cookie }],
+    [fixture.url('grafana'), { cookie }],
     [wiki, { 'x-piko-endpoint': 'grafana' }],
     [wiki, { host: 'wiki.other.example' }],
     [wiki, { cookie: `__Host-piko-proxy-session=${ticket}` }],
@@ -72,18 +72,18 @@ test('login: a session cookie is bound to one host and endpoint, and cannot be s
   for (const url of [
     `${wiki}/_piko/signed-in?ticket=${session}`,
     `${wiki}/_piko/signed-in?ticket=${state}`,
-    scene.url('grafana', `/_piko/signed-in?ticket=${ticket}`),
-    scene.url('piko-login', `/_piko/callback?code=x&state=${ticket}`),
+    fixture.url('grafana', `/_piko/signed-in?ticket=${ticket}`),
+    fixture.url('piko-login', `/_piko/callback?code=x&state=${ticket}`),
   ]) {
     expect((await visitor.request(url)).status).toBe(400)
   }
-  expect((await visitor.request(scene.url('piko-login', '/'))).status).toBe(404)
+  expect((await visitor.request(fixture.url('piko-login', '/'))).status).toBe(404)
   expect(seen).toEqual([])
 })
 
 test('login: starts only on configured hosts, and never redirects back to another origin', async () => {
-  const { scene, visitor } = await start()
-  const wiki = scene.url('wiki')
+  const { fixture, visitor } = await start()
+  const wiki = fixture.url('wiki')
   for (const headers of [{ host: 'wiki.other.example' }, { 'x-piko-endpoint': 'grafana' }]) {
     expect((await visitor.request(wiki, { ...NAVIGATION, ...headers })).status).toBe(401)
   }
@@ -92,7 +92,7 @@ test('login: starts only on configured hosts, and never redirects back to anothe
     [String.raw`/\other.example/`],
     [`/long?${'x'.repeat(2_000)}`, '/long'],
   ]) {
-    const { next } = await new Visitor(scene).request(
+    const { next } = await new Visitor(fixture).request(
       await visitor.handOffUrl(wiki, 'bob', { path }),
       {
         cookie: visitor.cookieFor(wiki),
@@ -104,8 +104,8 @@ test('login: starts only on configured hosts, and never redirects back to anothe
 })
 
 test('login: the return parameter of /_piko/login can only redirect within the same site', async () => {
-  const { scene, visitor } = await start()
-  const wiki = scene.url('wiki')
+  const { fixture, visitor } = await start()
+  const wiki = fixture.url('wiki')
   for (const [path, back] of [
     ['/ä?b=c', '/%c3%a4?b=c'],
     ['//other.example/', '//other.example/'],
@@ -119,11 +119,11 @@ test('login: the return parameter of /_piko/login can only redirect within the s
 })
 
 test('login: a hand-off ticket works only in the browser that started the login, and an authorization code works only once', async () => {
-  const { scene, visitor } = await start()
-  const wiki = scene.url('wiki', '/')
+  const { fixture, visitor } = await start()
+  const wiki = fixture.url('wiki', '/')
   const callback = await visitor.callbackUrl(wiki, 'alice')
   const { next: handOff } = await visitor.request(callback)
-  const other = new Visitor(scene)
+  const other = new Visitor(fixture)
   expect((await other.request(handOff)).text).toContain('Sign-in requires cookies')
   await other.request(wiki)
   expect((await other.request(handOff)).next).toBe(wiki)
@@ -132,21 +132,21 @@ test('login: a hand-off ticket works only in the browser that started the login,
 })
 
 test('login: an authorization code from another login attempt is rejected, even if the IdP ignores PKCE', async () => {
-  const { scene, visitor: thief } = await start()
-  const stolen = new URL((await new Visitor(scene).request(scene.url('wiki'))).next)
-  const own = new URL((await thief.request(scene.url('wiki'))).next).searchParams
+  const { fixture, visitor: thief } = await start()
+  const stolen = new URL((await new Visitor(fixture).request(fixture.url('wiki'))).next)
+  const own = new URL((await thief.request(fixture.url('wiki'))).next).searchParams
   // Only the nonce stays the victim's, as at a provider that ignores PKCE.
   for (const name of ['state', 'code_challenge']) stolen.searchParams.set(name, own.get(name))
-  const { status, next } = await thief.request(await scene.provider.logIn(stolen, 'alice'))
-  expect(scene.provider.asked).toContain('/token')
+  const { status, next } = await thief.request(await fixture.provider.logIn(stolen, 'alice'))
+  expect(fixture.provider.asked).toContain('/token')
   expect([status, next]).toEqual([502, ''])
 })
 
 test.skipIf(WORKERS > 1)(
   'login: hand-off tickets, login attempts and sessions expire',
   async () => {
-    const { scene, visitor } = await start({ login: { idle_timeout: '1h', lifetime: '2h' } })
-    const wiki = scene.url('wiki', '/?Cache-Control=public,max-age=60')
+    const { fixture, visitor } = await start({ login: { idle_timeout: '1h', lifetime: '2h' } })
+    const wiki = fixture.url('wiki', '/?Cache-Control=public,max-age=60')
     const [handOff, callback] = [
       await visitor.handOffUrl(wiki, 'bob'),
       await visitor.callbackUrl(wiki, 'bob'),
@@ -173,17 +173,17 @@ test.skipIf(WORKERS > 1)(
 )
 
 test("login: a service cannot set Piko's session cookie, even on an endpoint without access rules", async () => {
-  const { scene, visitor } = await start()
+  const { fixture, visitor } = await start()
   const query = '/?Set-Cookie=__Host-piko-proxy-session%3Dx&Set-Cookie=own%3D1'
-  await visitor.logIn(scene.url('wiki'), 'bob')
+  await visitor.logIn(fixture.url('wiki'), 'bob')
   for (const id of ['wiki', 'www']) {
-    expect((await visitor.request(scene.url(id, query))).headers['set-cookie']).toEqual(['own=1'])
+    expect((await visitor.request(fixture.url(id, query))).headers['set-cookie']).toEqual(['own=1'])
   }
 })
 
 test('login: cross-origin requests cannot use a session, and a revocation invalidates the session', async () => {
-  const { scene, node, visitor } = await start()
-  const [wiki, sibling] = [scene.url('wiki'), scene.url('www')]
+  const { fixture, node, visitor } = await start()
+  const [wiki, sibling] = [fixture.url('wiki'), fixture.url('www')]
   await visitor.logIn(wiki, 'bob')
   for (const [headers, status] of [
     [{ origin: sibling }, 403],
@@ -196,7 +196,8 @@ test('login: cross-origin requests cannot use a session, and a revocation invali
   }
   await visitor.request(`${wiki}/_piko/logout`, { ...NAVIGATION, 'sec-fetch-site': 'same-site' })
   const headers = { host: new URL(wiki).host, cookie: visitor.cookieFor(wiki) }
-  const open = (origin) => new WebSocket(`ws://127.0.0.1:${scene.proxy.port}`, { origin, headers })
+  const open = (origin) =>
+    new WebSocket(`ws://127.0.0.1:${fixture.proxy.port}`, { origin, headers })
   await expect(once(open(sibling), 'open')).rejects.toThrow('403')
   const socket = open(wiki).on('error', () => {})
   await once(socket, 'open')
@@ -209,8 +210,8 @@ test('login: cross-origin requests cannot use a session, and a revocation invali
 })
 
 test('login: an old session cookie that is set again after logout does not restore the session', async () => {
-  const { scene, visitor } = await start()
-  const wiki = scene.url('wiki')
+  const { fixture, visitor } = await start()
+  const wiki = fixture.url('wiki')
   await visitor.logIn(wiki, 'bob')
   const before = visitor.cookieFor(wiki)
   expect((await visitor.request(`${wiki}/_piko/logout`)).status).toBe(200)
@@ -224,43 +225,45 @@ test('login: a user with 200 groups can log in, and an unverified email matches 
     { endpoint: 'grafana', allow: ['login'], claims: { groups: ['ops'] } },
     { endpoint: 'wiki', allow: ['login'], claims: { email: ['alice@example.com'] } },
   ]
-  const { scene, visitor, seen } = await start({ access })
+  const { fixture, visitor, seen } = await start({ access })
   const groups = [...Array.from({ length: 199 }, () => randomUUID()), 'ops']
-  scene.provider.users.carol = { email: 'alice@example.com', email_verified: false, groups }
-  expect((await visitor.logIn(scene.url('grafana'), 'carol')).status).toBe(200)
-  expect(visitor.cookieFor(scene.url('grafana')).length).toBeLessThan(1_000)
+  fixture.provider.users.carol = { email: 'alice@example.com', email_verified: false, groups }
+  expect((await visitor.logIn(fixture.url('grafana'), 'carol')).status).toBe(200)
+  expect(visitor.cookieFor(fixture.url('grafana')).length).toBeLessThan(1_000)
   expect(seen[0].headers['x-forwarded-groups']).toBe('ops')
   expect(seen[0].headers['x-forwarded-email']).toBeUndefined()
-  expect((await visitor.logIn(scene.url('wiki'), 'carol')).status).toBe(403)
-  expect((await new Visitor(scene).logIn(scene.url('wiki'), 'alice')).status).toBe(200)
+  expect((await visitor.logIn(fixture.url('wiki'), 'carol')).status).toBe(403)
+  expect((await new Visitor(fixture).logIn(fixture.url('wiki'), 'alice')).status).toBe(200)
 })
 
 test('login: a rule that requires a new claim forces one new login before access is allowed or denied', async () => {
-  const { scene, visitor: alice } = await start()
-  const [bob, wiki] = [new Visitor(scene), scene.url('wiki')]
-  scene.provider.users.alice.team = 'red'
+  const { fixture, visitor: alice } = await start()
+  const [bob, wiki] = [new Visitor(fixture), fixture.url('wiki')]
+  fixture.provider.users.alice.team = 'red'
   await alice.logIn(wiki, 'alice')
   await bob.logIn(wiki, 'bob')
-  await scene.startNode({ access: [{ endpoint: '*', allow: ['login'], claims: { team: 'red' } }] })
+  await fixture.startNode({
+    access: [{ endpoint: '*', allow: ['login'], claims: { team: 'red' } }],
+  })
   expect((await alice.request(wiki, {})).status).toBe(401)
   expect((await alice.logIn(wiki, 'alice')).status).toBe(200)
   expect((await bob.logIn(wiki, 'bob')).status).toBe(403)
 })
 
 test('login: an active session survives a rotation of cluster.secret', async () => {
-  const { scene, visitor } = await start()
-  const [wiki, secret] = [scene.url('wiki'), `${CLUSTER_SECRET}, the next`]
+  const { fixture, visitor } = await start()
+  const [wiki, secret] = [fixture.url('wiki'), `${CLUSTER_SECRET}, the next`]
   await visitor.logIn(wiki, 'bob')
   const cookie = visitor.cookieFor(wiki)
-  await scene.startNode({ cluster: { secret, previous_secrets: [CLUSTER_SECRET] } })
+  await fixture.startNode({ cluster: { secret, previous_secrets: [CLUSTER_SECRET] } })
   expect((await visitor.request(wiki, {})).status).toBe(200)
-  await scene.startNode({ cluster: { secret } })
+  await fixture.startNode({ cluster: { secret } })
   expect((await visitor.request(wiki, {})).status).toBe(200)
   expect((await visitor.request(wiki, { cookie })).status).toBe(401)
 })
 
 test('login: TLS passthrough never routes the login callback host to a listener', async () => {
-  const { scene, node } = await start({ flags: ['--proxy.tls.passthrough', 'on'] })
+  const { fixture, node } = await start({ flags: ['--proxy.tls.passthrough', 'on'] })
   const { cert, key } = new TestCa().issue()
   const files = { cert: readFileSync(cert), key: readFileSync(key) }
   const service = createServer(files, (_request, response) => response.end()).listen(0, '127.0.0.1')
@@ -271,67 +274,67 @@ test('login: TLS passthrough never routes the login callback host to a listener'
     await startTcpAgent(node.addresses.upstream, service.address(), { endpointId, protocol: 'tls' })
     await node.log.logged('upstream connected', 4 + served.length)
     const tls = { servername: `${endpointId}.piko.localhost`, rejectUnauthorized: false }
-    served.push((await visitTls(scene.proxy.port, tls)).isServed)
+    served.push((await probeTls(fixture.proxy.port, tls)).isServed)
   }
   expect(served).toEqual([true, false])
 })
 
 test('login: while the IdP is down, existing sessions work and only new logins fail, until it recovers', async () => {
-  const { scene, visitor } = await start()
-  const [wiki, stranger] = [scene.url('wiki'), new Visitor(scene)]
-  expect(scene.provider.asked).toEqual([])
+  const { fixture, visitor } = await start()
+  const [wiki, newVisitor] = [fixture.url('wiki'), new Visitor(fixture)]
+  expect(fixture.provider.asked).toEqual([])
   await visitor.logIn(wiki, 'bob')
-  const callback = await stranger.callbackUrl(wiki, 'alice')
-  scene.provider.isDown = true
+  const callback = await newVisitor.callbackUrl(wiki, 'alice')
+  fixture.provider.isDown = true
   const polled = { timeout: 20_000 }
-  await expect.poll(async () => (await stranger.request(wiki)).status, polled).toBe(503)
-  const node = await scene.startNode()
+  await expect.poll(async () => (await newVisitor.request(wiki)).status, polled).toBe(503)
+  const node = await fixture.startNode()
   expect((await adminPage(node, '/ready')).status).toBe(200)
-  expect((await stranger.request(callback)).text).toContain('Sign-in not available')
+  expect((await newVisitor.request(callback)).text).toContain('Sign-in not available')
   expect((await visitor.request(wiki)).status).toBe(200)
-  expect((await stranger.request(scene.url('www'))).status).toBe(200)
-  scene.provider.isDown = false
-  await expect.poll(async () => (await stranger.request(wiki)).status, polled).toBe(302)
+  expect((await newVisitor.request(fixture.url('www'))).status).toBe(200)
+  fixture.provider.isDown = false
+  await expect.poll(async () => (await newVisitor.request(wiki)).status, polled).toBe(302)
 })
 
 test.skipIf(WORKERS > 1)(
   "login: one client's flood of forged authorization codes does not block other clients",
   async () => {
-    const { scene, visitor } = await start({ flags: ['--proxy.trusted-proxies=127.0.0.1'] })
-    const wiki = scene.url('wiki')
+    const { fixture, visitor } = await start({ flags: ['--proxy.trusted-proxies=127.0.0.1'] })
+    const wiki = fixture.url('wiki')
     const own = await visitor.callbackUrl(wiki, 'alice')
     const forged = new URL(own)
     forged.searchParams.set('code', 'forged')
     const from = async (client, url) =>
       (await visitor.request(url, { 'x-forwarded-for': client })).status
-    scene.provider.ignoresTokenRequests = true
+    fixture.provider.ignoresTokenRequests = true
     const flood = Array.from({ length: 120 }, async (_, i) => from(`2001:db8::${i + 1}`, forged))
     expect(await Promise.race(flood)).toBe(503)
     await expect
-      .poll(() => scene.provider.asked.filter((path) => path === '/token'))
+      .poll(() => fixture.provider.asked.filter((path) => path === '/token'))
       .toHaveLength(50)
-    scene.provider.ignoresTokenRequests = false
+    fixture.provider.ignoresTokenRequests = false
     expect(await from('203.0.113.9', own)).toBe(302)
     await Promise.all(flood)
   },
 )
 
 test('login: IdP error messages are HTML-escaped, and a wrong client secret is logged as invalid_client', async () => {
-  const { scene, node, visitor } = await start({ login: { client_secret: 'not the right one' } })
-  const denied = await visitor.request(await visitor.callbackUrl(scene.url('wiki'), '<b>eve</b>'))
+  const { fixture, node, visitor } = await start({ login: { client_secret: 'not the right one' } })
+  const denied = await visitor.request(await visitor.callbackUrl(fixture.url('wiki'), '<b>eve</b>'))
   expect([denied.status, denied.text.includes('<b>')]).toEqual([403, false])
   expect(denied.text).toContain('eve')
-  const refused = await visitor.request(await visitor.callbackUrl(scene.url('wiki'), 'bob'))
+  const refused = await visitor.request(await visitor.callbackUrl(fixture.url('wiki'), 'bob'))
   expect(refused.status).toBe(502)
   await node.log.entry('login failed', ({ reason }) => reason.startsWith('invalid_client'))
   expect(refused.text).not.toContain('not the right one')
 })
 
 test('admin.login: claims grant read or write access, and everyone else is denied', async () => {
-  const scene = await LoginScene.start()
-  const node = await scene.startNode({ admin: { login: scene.adminLogin } })
-  const url = scene.adminUrl
-  scene.provider.users.carol = { groups: ['guests'] }
+  const fixture = await LoginFixture.start()
+  const node = await fixture.startNode({ admin: { login: fixture.adminLogin } })
+  const url = fixture.adminUrl
+  fixture.provider.users.carol = { groups: ['guests'] }
   const json = { 'content-type': 'application/json' }
   const statuses = async (visitor: Visitor, headers = {}) => [
     (await visitor.request(`${url}/api/v1/cluster`, headers)).status,
@@ -339,7 +342,7 @@ test('admin.login: claims grant read or write access, and everyone else is denie
     (await visitor.request(`${url}/api/v1/endpoints/x/block`, { ...json, ...headers }, POST))
       .status,
   ]
-  const [alice, bob, carol, stranger] = Array.from({ length: 4 }, () => new Visitor(scene))
+  const [alice, bob, carol, newVisitor] = Array.from({ length: 4 }, () => new Visitor(fixture))
   for (const [name, visitor] of Object.entries({ alice, bob, carol })) {
     await visitor.logIn(`${url}/_piko/login`, name)
   }
@@ -348,12 +351,12 @@ test('admin.login: claims grant read or write access, and everyone else is denie
   expect(await statuses(alice, { 'sec-fetch-site': 'same-site' })).toEqual([403, 200, 403])
   expect(await statuses(bob)).toEqual([200, 200, 403])
   expect(await statuses(carol)).toEqual([403, 403, 403])
-  expect(await statuses(stranger, { authorization: 'Bearer x' })).toEqual([401, 401, 401])
+  expect(await statuses(newVisitor, { authorization: 'Bearer x' })).toEqual([401, 401, 401])
   expect((await adminPage(node, '/api/v1/cluster')).status).toBe(401)
   expect((await adminPage(node, '/ready')).status).toBe(200)
-  await stranger.logIn(scene.url('wiki'), 'alice')
-  const cookie = stranger.cookieFor(scene.url('wiki')).replaceAll('-proxy-', '-admin-')
-  expect(await statuses(stranger, { cookie })).toEqual([401, 401, 401])
+  await newVisitor.logIn(fixture.url('wiki'), 'alice')
+  const cookie = newVisitor.cookieFor(fixture.url('wiki')).replaceAll('-proxy-', '-admin-')
+  expect(await statuses(newVisitor, { cookie })).toEqual([401, 401, 401])
 })
 
 const PROVIDER = '--proxy.login.issuer=https://id.example.com --proxy.login.client-id=piko'

@@ -21,7 +21,7 @@ const auth = { hmac_secret_key: key.verifier }
 const HOST = 'shop.piko.test'
 const ALL_HEADERS = { allow_list: ['*'] }
 
-async function startScene(ofProxy = {}, others = {}) {
+async function startFixture(ofProxy = {}, others = {}) {
   const seen = []
   const service = await HttpService.start(({ url, headers }, response) => {
     seen.push({ url, headers })
@@ -45,7 +45,7 @@ async function startScene(ofProxy = {}, others = {}) {
 }
 
 test('share links: opening a link sets a session cookie, and the service sees neither token nor cookie', async () => {
-  const { proxy, seen } = await startScene()
+  const { proxy, seen } = await startFixture()
   const token = await linkToken(key, HOST, { sub: 'ann' })
   const path = `/a?b=1&piko-link=${token}&c=%20`
   const ofPreview = { host: HOST, 'x-piko-endpoint': '', 'sec-fetch-site': 'none' }
@@ -71,7 +71,7 @@ test('share links: opening a link sets a session cookie, and the service sees ne
 })
 
 test('share links: the redirect never points to another host', async () => {
-  const { proxy } = await startScene()
+  const { proxy } = await startFixture()
   const token = await linkToken(key, HOST)
   const paths = ['//a.test/?', '/\\a.test?', '/\\/\\a.test?', '/.//a.test?', '/%2fa.test?', '/a&']
   for (const path of paths) {
@@ -83,7 +83,7 @@ test('share links: the redirect never points to another host', async () => {
 })
 
 test('share links: only a valid link token is accepted in the URL or the cookie', async () => {
-  const { proxy, seen } = await startScene({ limits: { flood_ban: '0' } })
+  const { proxy, seen } = await startFixture({ limits: { flood_ban: '0' } })
   const good = await linkToken(key, HOST)
   const [name] = (await openLink(proxy, HOST, good)).cookie.split('=')
   const exp = secondsFromNow(600)
@@ -143,7 +143,7 @@ test.each([true, false])(
   'share links (enabled: %s): the token never appears in logs, error pages or requests to ' +
     'the service',
   async (links) => {
-    const { node, proxy, seen } = await startScene({ links })
+    const { node, proxy, seen } = await startFixture({ links })
     const host = HOST
     const good = await linkToken(key, host)
     const ended = await linkToken(key, host, { exp: 1 })
@@ -189,7 +189,7 @@ test.each([true, false])(
 )
 
 test('share links: a session requires proxy.links, and an invalid session cookie does not block other access', async () => {
-  const [on, off] = [await startScene(), await startScene({ links: false })]
+  const [on, off] = [await startFixture(), await startFixture({ links: false })]
   const session = await openLink(on.proxy, HOST, await linkToken(key, HOST))
   expect((await visit(off.proxy, HOST, '/', session)).status).toBe(401)
   const www = await openLink(on.proxy, 'www.test', await linkToken(key, 'www.test'))
@@ -206,7 +206,7 @@ test('share links: a session requires proxy.links, and an invalid session cookie
 })
 
 test('share links: the longest allowed token fits in a cookie, and a longer one is rejected', async () => {
-  const { proxy } = await startScene()
+  const { proxy } = await startFixture()
   const tokenOf = async (length) => {
     for (let size = 2_700; ; size++) {
       const token = await linkToken(key, HOST, { a: 'a'.repeat(size) })
@@ -220,7 +220,7 @@ test('share links: the longest allowed token fits in a cookie, and a longer one 
 })
 
 test('share links: a flood of invalid links bans the client, like a flood of invalid tokens', async () => {
-  const { node, proxy } = await startScene({ trusted_proxies: ['127.0.0.1'] })
+  const { node, proxy } = await startFixture({ trusted_proxies: ['127.0.0.1'] })
   const session = await connectHttp2(proxy)
   const ofPage = { 'sec-fetch-mode': 'navigate', 'sec-fetch-site': 'none' }
   const headers = { ...ofPage, ':path': '/?piko-link=a', 'x-forwarded-for': '203.0.113.7' }
@@ -238,7 +238,7 @@ test("share links: a tenant's key can sign links for the tenant's hosts only, an
   keys.serve({ a: ofIssuer })
   const issuer = { issuer: 'https://id.test', jwks_url: keys.url.href, audience: 'piko' }
   const issuers = [{ ...issuer, mappings: [{ claims: { sub: 'ci' }, connect: ['shop'] }] }]
-  const { node, proxy } = await startScene({ auth: { ...auth, issuers } })
+  const { node, proxy } = await startFixture({ auth: { ...auth, issuers } })
   const body = { auth: { hmac_secret_key: ofTenant.verifier }, domains: ['acme.test'] }
   await new ApiClient(node).get('putTenant', { params: { id: 'acme' }, body })
   const statusOf = async (signer, host, claims, headers) => {
@@ -262,7 +262,7 @@ test("share links: a tenant's key can sign links for the tenant's hosts only, an
 test('share links: removing the signing key invalidates the session and closes its WebSocket', async () => {
   const [old, next] = [makeSigningKey('ES256'), makeSigningKey('ES256')]
   const file = settingsFile(old.verifier)
-  const { proxy } = await startScene({ auth: { ecdsa_public_key_file: file } })
+  const { proxy } = await startFixture({ auth: { ecdsa_public_key_file: file } })
   const session = await openLink(proxy, HOST, await linkToken(old, HOST))
   const headers = { ...session, host: HOST }
   const socket = new WebSocket(`ws://127.0.0.1:${proxy.port}`, { headers })
@@ -278,7 +278,7 @@ test('share links: endpoints at different paths of one host have separate sessio
     { host, path: '/api', endpoint: 'api', strip_path: true },
     { host, endpoint: 'shop' },
   ]
-  const { proxy, seen } = await startScene({ hosts })
+  const { proxy, seen } = await startFixture({ hosts })
   const [api, shop] = await Promise.all(
     ['api', 'shop'].map(async (connect) => linkToken(key, host, { piko: { connect } })),
   )
@@ -295,7 +295,7 @@ test('share links: endpoints at different paths of one host have separate sessio
 })
 
 test('share links: token create prints a link, which token inspect and access explain accept', async () => {
-  const { node, proxy } = await startScene()
+  const { node, proxy } = await startFixture()
   const create = async (flags) => runPiko(`token create --key ${key.verifier} ${flags}`)
   const link = (await create(`--connect shop --link https://${HOST}/a?b=%2B#c`)).stdout.trim()
   const { pathname, search, hash } = new URL(link)
@@ -333,7 +333,7 @@ test('share links: a link grants access to only one endpoint of a host, and is d
     { host, path: '/www', endpoint: 'www', share_origin: host === HOST },
     { host, endpoint: 'shop' },
   ])
-  const { proxy, seen } = await startScene({ hosts })
+  const { proxy, seen } = await startFixture({ hosts })
   const sessionAt = async (host: string) => {
     const token = await linkToken(key, host, { piko: { link: host, connect: 'api' } })
     const { headers } = await visit(proxy, host, `/api/x?piko-link=${token}`)
@@ -352,7 +352,7 @@ test('share links: a link grants access to only one endpoint of a host, and is d
 
 test('share links: one link opens several endpoints of a host, and its token is stored once', async () => {
   const hosts = ['api', 'www'].map((endpoint) => ({ host: HOST, path: `/${endpoint}`, endpoint }))
-  const { proxy, seen } = await startScene({
+  const { proxy, seen } = await startFixture({
     hosts: [...hosts, { host: HOST, endpoint: 'shop' }],
     access: [],
   })
@@ -382,7 +382,7 @@ test.each([
 ])(
   "share links: framing an account's share with embed origins %j gets %i",
   async (origins, status) => {
-    const { proxy } = await startScene({ link_embed_origins: origins })
+    const { proxy } = await startFixture({ link_embed_origins: origins })
     const host = 'private-ann--web.test'
     const session = await openLink(proxy, host, await linkToken(key, host))
     const frame = {
@@ -397,7 +397,7 @@ test.each([
 test('share links: a link never gives less access than no link', async () => {
   const host = 'app.test'
   const passwords = { allow: ['token', 'basic'], users_file: settingsFile(HTPASSWD.bob) }
-  const { node, proxy, seen } = await startScene({
+  const { node, proxy, seen } = await startFixture({
     link_embed_origins: ['https://console.test'],
     hosts: ['shop', 'api', 'www'].map((endpoint) => ({ host, path: `/${endpoint}`, endpoint })),
     access: [
@@ -444,7 +444,7 @@ test('share links: a link never gives less access than no link', async () => {
 
 test("share links: an application's own JWTs do not lead to a ban after its link has expired", async () => {
   const access = [{ endpoint: 'api', allow: ['token'] }]
-  const { proxy } = await startScene({ access, trusted_proxies: ['127.0.0.1'] })
+  const { proxy } = await startFixture({ access, trusted_proxies: ['127.0.0.1'] })
   const authorization = `Bearer ${await signToken(makeSigningKey('HS256'))}`
   for (const host of [HOST, 'api.piko.test']) {
     const [name] = (await openLink(proxy, host, await linkToken(key, host))).cookie.split('=')

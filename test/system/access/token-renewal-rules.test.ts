@@ -114,11 +114,11 @@ test.each([
   ['the token function failed: down', () => Promise.reject(new Error('down'))],
   ['invalid token', () => 'bad'],
   ['no newer token is available', (expiresAtMs) => String(expiresAtMs)],
-])('TunnelToken: the listener records why renewal failed: %s', async (obstacle, token) => {
+])('TunnelToken: the listener records why renewal failed: %s', async (lastError, token) => {
   const pair = new Pair(60_000)
   const renewal = pair.renewWith(() => token(pair.term.expiresAtMs))
   await vi.advanceTimersByTimeAsync(59_900)
-  expect(renewal.lastError).toBe(obstacle)
+  expect(renewal.lastError).toBe(lastError)
 })
 
 test('TunnelToken: a listener with a slow clock still renews before the token expires', async () => {

@@ -39,23 +39,25 @@ test('a node rejects requests for a host that belongs to a tenant it does not kn
   const host = 'shop.acme.example'
   const acme = { id: 'acme', auth: { hmac_secret_key: key.verifier }, hosts: [host] }
   const knowing = await startServer([], JSON.stringify({ upstream: { tenants: [acme] } }))
-  const stranger = await startServer([`--cluster.join=${formatHostPort(knowing.addresses.gossip)}`])
+  const unconfigured = await startServer([
+    `--cluster.join=${formatHostPort(knowing.addresses.gossip)}`,
+  ])
   const urlOf = ({ addresses }: RunningServer) => `http://${formatHostPort(addresses.upstream)}`
   const token = await signToken(key, { piko: { hosts: [host] } })
   const options = { tenantId: 'acme', token, tunnels: 1, hosts: [host] }
   await startServing(urlOf(knowing), () => new Response('of acme'), options)
   // The endpoint of the same name outside of tenants must not get the request either.
-  await startServing(urlOf(stranger), () => new Response('of none'), { tunnels: 1 })
+  await startServing(urlOf(unconfigured), () => new Response('of none'), { tunnels: 1 })
   const visit = async ({ addresses }: RunningServer) =>
     tryAccess(addresses.proxy, { fields: { host } })
 
   await expect.poll(async () => visit(knowing)).toMatchObject({ status: 200, body: 'of acme' })
   const refused = { status: 401, body: '{"error":"unknown tenant"}' }
-  await expect.poll(async () => visit(stranger)).toMatchObject(refused)
+  await expect.poll(async () => visit(unconfigured)).toMatchObject(refused)
   expect(
-    await tryAccess(stranger.addresses.proxy, { fields: { host }, upgrade: true }),
+    await tryAccess(unconfigured.addresses.proxy, { fields: { host }, upgrade: true }),
   ).toMatchObject(refused)
-  expect(await (await fetchEndpoint(stranger)).text()).toBe('of none')
+  expect(await (await fetchEndpoint(unconfigured)).text()).toBe('of none')
 })
 
 test("a tenant's listener gets a retryable 503 from a node that has not synced the cluster's tenants yet", async () => {
@@ -73,6 +75,6 @@ test("a tenant's listener gets a retryable 503 from a node that has not synced t
   const listener = await listening
   cleanUp(async () => listener.shutdown())
 
-  const stranger = { ...LISTENER, fields: { 'x-piko-tenant-id': 'globex' } }
-  expect(await tryAccess(upstream, stranger)).toMatchObject({ status: 401 })
+  const unknownTenant = { ...LISTENER, fields: { 'x-piko-tenant-id': 'globex' } }
+  expect(await tryAccess(upstream, unknownTenant)).toMatchObject({ status: 401 })
 })

@@ -3,7 +3,7 @@ import { ApiClient } from '../../support/admin/api-client.ts'
 import { adminPage, freeAddress, metricOf, startCluster } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
-import { LoginScene, Visitor } from '../../support/auth/login-scene.ts'
+import { LoginFixture, Visitor } from '../../support/auth/login-fixture.ts'
 import { MIX_OUTCOMES, MIX_SETTINGS, sendOutcomeMix } from '../../support/monitoring/outcome-mix.ts'
 import { ENDPOINT, startAgent, startServer } from '../../support/piko/piko.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
@@ -91,9 +91,9 @@ test("rejections count for a tenant's endpoint and a TCP port, but not for made-
 })
 
 test('a redirect to sign in is a denial', async () => {
-  const scene = await LoginScene.start()
-  const node = await scene.startNode()
-  expect((await new Visitor(scene).request(scene.url('wiki'))).status).toBe(302)
+  const fixture = await LoginFixture.start()
+  const node = await fixture.startNode()
+  expect((await new Visitor(fixture).request(fixture.url('wiki'))).status).toBe(302)
   await expect
     .poll(
       async () =>

@@ -240,9 +240,9 @@ test('invalid enrollment requests are rejected, and a flood of them rate-limits 
   for (const changes of [...malformed, { signature: 1 }]) {
     expect(await ask(changes)).toMatchObject({ status: 400 })
   }
-  const stranger = foreignAgent(node.url, 'wrong')
+  const unknownAgent = foreignAgent(node.url, 'wrong')
   await eventually(async () => {
-    const asked = Array.from({ length: 30 }, async () => stranger({ signature: 'AA' }))
+    const asked = Array.from({ length: 30 }, async () => unknownAgent({ signature: 'AA' }))
     const answers = await Promise.all(asked)
     expect(answers).toContainEqual(expect.objectContaining({ status: 429, hasRetryAfter: true }))
   })

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { freePorts } from '../../../benchmarks/free-ports.ts'
 import { readNodeRecipe } from '../../support/auth/cli-recipes.ts'
 import { createCliUser } from '../../support/auth/cli-user.ts'
-import { ENTRA, ImitatedProvider, imitateGoogle } from '../../support/auth/imitated-provider.ts'
+import { ENTRA, FakeProvider, googleQuirks } from '../../support/auth/fake-provider.ts'
 import { startServer } from '../../support/piko/piko.ts'
 import { runPiko } from '../../support/piko/run-piko.ts'
 import { makeStateDir } from '../../support/piko/state-directory.ts'
@@ -28,7 +28,7 @@ const AUTHENTIK = withClaims('/application/o/piko-cli/', {
 })
 
 async function start(heading, quirks) {
-  const provider = await ImitatedProvider.start(quirks)
+  const provider = await FakeProvider.start(quirks)
   provider.users.alice = { upn: 'alice@example.com', roles: ['Developer'] }
   const { callback } = await freePorts('callback')
   const settings = readNodeRecipe(heading, provider.origin).replace(
@@ -43,9 +43,9 @@ async function start(heading, quirks) {
 }
 
 test.each([
-  ['Google', {}, imitateGoogle('desktop')],
-  ['Google', { browser: '' }, imitateGoogle('desktop')],
-  ['Google', DEVICE, imitateGoogle('tv')],
+  ['Google', {}, googleQuirks('desktop')],
+  ['Google', { browser: '' }, googleQuirks('desktop')],
+  ['Google', DEVICE, googleQuirks('tv')],
   ['Microsoft Entra ID', {}, ENTRA],
   ['Microsoft Entra ID', DEVICE, ENTRA],
   ['Okta', {}, withClaims('', { preferred_username: 'alice@example.com' })],
@@ -89,7 +89,7 @@ test.each([
 
 test.each([
   ['Dex', 'invalid_request', 'unauthorized', DEX],
-  ['Google', 'invalid_client', 'unauthorized', imitateGoogle('desktop')],
+  ['Google', 'invalid_client', 'unauthorized', googleQuirks('desktop')],
   ['Dex', 'temporarily_unavailable', 'token-failed', DEX],
 ])('%s: a refresh that gets %s fails as %s', async (heading, error, code, quirks) => {
   const { logIn, ageToken, openLogin, provider } = await start(heading, quirks)

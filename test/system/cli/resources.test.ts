@@ -33,8 +33,8 @@ async function start(flags = []) {
 
 /** Starts a node with an agent whose service is down, and whose token expires in three days. */
 async function startFailing(flags = []) {
-  const scene = await start(['--proxy.public-url=https://*.piko.test', ...flags])
-  const { addresses, log } = scene.node
+  const fixture = await start(['--proxy.public-url=https://*.piko.test', ...flags])
+  const { addresses, log } = fixture.node
   const token = await runPiko(`token create --key ${UPSTREAM_SECRET} --listen * --expires-in 3d`)
   const agent = { endpointIds: [NAME], flags: [`--connect.token=${token.stdout.trim()}`] }
   await startAgentOf(addresses.upstream, await freePorts('port'), agent)
@@ -42,7 +42,7 @@ async function startFailing(flags = []) {
   const request = async () =>
     send(addresses.proxy, { path: '/cart', headers: { 'x-piko-endpoint': NAME } })
   await request()
-  return { ...scene, request }
+  return { ...fixture, request }
 }
 
 test('a dead service shows in the summary, the lists and the live requests', async () => {

@@ -17,7 +17,7 @@ const SECRET = 's3cret'.repeat(6)
 const OTHER_SECRET = 'another'.repeat(5)
 
 /** A datagram socket that remembers what came back. */
-class Stranger {
+class UnknownPeer {
   readonly socket: Socket
   readonly received: Buffer[] = []
   sentBytes = 0
@@ -27,12 +27,12 @@ class Stranger {
     socket.on('message', (bytes) => this.received.push(bytes))
   }
 
-  static async arrive(): Promise<Stranger> {
+  static async start(): Promise<UnknownPeer> {
     const socket = createSocket('udp4')
     socket.bind(0, '127.0.0.1')
     await once(socket, 'listening')
     onTestFinished(() => void socket.close())
-    return new Stranger(socket)
+    return new UnknownPeer(socket)
   }
 
   get address(): string {
@@ -49,7 +49,7 @@ class Stranger {
   }
 
   /** Sends a packet that is answered, and waits until it is: what was sent before has been read. */
-  async sendAndHear(node: ClusterMember, question: Uint8Array): Promise<Buffer> {
+  async sendAndReceive(node: ClusterMember, question: Uint8Array): Promise<Buffer> {
     const answered = once(this.socket, 'message')
     this.send(node, question)
     return ((await answered) as [Buffer])[0]
@@ -57,12 +57,12 @@ class Stranger {
 }
 
 /** The first request of a node without known peers to an address that it joins. */
-async function overhearQuestion(flags: readonly string[] = []): Promise<Buffer> {
-  const ear = await Stranger.arrive()
-  const heard = once(ear.socket, 'message')
+async function captureJoinRequest(flags: readonly string[] = []): Promise<Buffer> {
+  const receiver = await UnknownPeer.start()
+  const heard = once(receiver.socket, 'message')
   const asking = startMember('asker', [
     '--cluster.join',
-    ear.address,
+    receiver.address,
     '--cluster.join-timeout',
     '100ms',
     '--cluster.abort-if-join-fails=false',
@@ -108,56 +108,56 @@ const ROUNDS = 125
 const PER_ROUND = 40
 
 test('random, truncated, corrupted and replayed datagrams do not change cluster state', async () => {
-  const question = await overhearQuestion()
+  const question = await captureJoinRequest()
   const [n1] = (await startCluster(2, { flags: OPEN })) as [ClusterMember]
   const before = await knowledgeOf(n1)
-  const stranger = await Stranger.arrive()
-  const answer = await stranger.sendAndHear(n1, question)
+  const unknownPeer = await UnknownPeer.start()
+  const answer = await unknownPeer.sendAndReceive(n1, question)
   for (let round = 0; round < ROUNDS; round++) {
-    for (const bytes of hostile([question, answer], PER_ROUND)) stranger.send(n1, bytes)
-    await stranger.sendAndHear(n1, question)
+    for (const bytes of hostile([question, answer], PER_ROUND)) unknownPeer.send(n1, bytes)
+    await unknownPeer.sendAndReceive(n1, question)
   }
   expect(await knowledgeOf(n1)).toEqual(before)
-  expect(stranger.receivedBytes).toBeLessThanOrEqual(stranger.sentBytes)
+  expect(unknownPeer.receivedBytes).toBeLessThanOrEqual(unknownPeer.sentBytes)
   expect(await metricOf(n1, 'piko_gossip_packets_dropped_total')).toBeGreaterThan(ROUNDS)
 })
 
 test('a gossip reply is never larger than its request (no amplification)', async () => {
-  const question = await overhearQuestion()
+  const question = await captureJoinRequest()
   const [n1] = (await startCluster(3)) as [ClusterMember]
-  const stranger = await Stranger.arrive()
+  const unknownPeer = await UnknownPeer.start()
   for (let length = question.length; length > question.length - 300; length -= 50) {
     const asked = question.subarray(0, length)
-    stranger.received.length = 0
-    stranger.send(n1, asked)
-    await stranger.sendAndHear(n1, question)
-    for (const answer of stranger.received) expect(answer.length).toBeLessThanOrEqual(length)
-    if (length < question.length) expect(stranger.received).toHaveLength(1)
+    unknownPeer.received.length = 0
+    unknownPeer.send(n1, asked)
+    await unknownPeer.sendAndReceive(n1, question)
+    for (const answer of unknownPeer.received) expect(answer.length).toBeLessThanOrEqual(length)
+    if (length < question.length) expect(unknownPeer.received).toHaveLength(1)
   }
 })
 
 test('with a cluster secret, an unencrypted or replayed datagram gets no reply', async () => {
-  const open = await overhearQuestion()
-  const foreign = await overhearQuestion(['--cluster.secret', OTHER_SECRET])
-  const own = await overhearQuestion(['--cluster.secret', SECRET])
+  const open = await captureJoinRequest()
+  const foreign = await captureJoinRequest(['--cluster.secret', OTHER_SECRET])
+  const own = await captureJoinRequest(['--cluster.secret', SECRET])
   const [n1] = (await startCluster(2, {
     flags: [...OPEN, '--cluster.secret', SECRET],
   })) as [ClusterMember]
   const before = await knowledgeOf(n1)
-  const stranger = await Stranger.arrive()
+  const unknownPeer = await UnknownPeer.start()
   const member = new DatagramCipher(new KeyRing([SECRET]))
   for (let round = 0; round < ROUNDS; round++) {
-    for (const bytes of hostile([open, foreign, own], PER_ROUND)) stranger.send(n1, bytes)
-    stranger.send(n1, open)
-    stranger.send(n1, foreign)
-    stranger.send(n1, own)
+    for (const bytes of hostile([open, foreign, own], PER_ROUND)) unknownPeer.send(n1, bytes)
+    unknownPeer.send(n1, open)
+    unknownPeer.send(n1, foreign)
+    unknownPeer.send(n1, own)
     // Only what is sealed anew is answered, unreadably and within its own length.
     const asked = member.encrypt(open)
-    const answer = await stranger.sendAndHear(n1, asked)
+    const answer = await unknownPeer.sendAndReceive(n1, asked)
     expect(answer.length).toBeLessThanOrEqual(asked.length)
   }
   // The overheard question was answered when it came for the first time.
-  expect(stranger.received.length).toBeLessThanOrEqual(ROUNDS + 1)
+  expect(unknownPeer.received.length).toBeLessThanOrEqual(ROUNDS + 1)
   expect(await metricOf(n1, 'piko_gossip_packets_replayed_total')).toBeGreaterThanOrEqual(
     ROUNDS - 1,
   )

@@ -47,13 +47,13 @@ function relayStream(): Buffer {
   return Buffer.concat([Buffer.of(StreamKind.relay), syn, data, payload])
 }
 
-/** The forwarded address of the first request that reaches the service: a stranger's, or ours. */
+/** The forwarded address of the service's first request: an unknown peer's, or ours. */
 async function firstForwarded({ piko, service }: { piko: Piko; service: RawService }) {
   const { port } = piko.node.addresses.gossip
-  const stranger = await dialPort({ host: '127.0.0.1', port })
-  stranger.send(relayStream())
+  const unknownPeer = await dialPort({ host: '127.0.0.1', port })
+  unknownPeer.send(relayStream())
   const reached = service.connection()
-  await Promise.race([reached, stranger.ending()])
+  await Promise.race([reached, unknownPeer.ending()])
   const client = await piko.dial()
   client.send(
     `GET / HTTP/1.1\r\nHost: h\r\nx-piko-endpoint: ${ENDPOINT}\r\n` +
@@ -94,13 +94,13 @@ test.each(KEYED)(
     const { port } = node.addresses.gossip
     // The kinds of streams: each is closed without an answer.
     for (const kind of Object.values(StreamKind)) {
-      const stranger = await dialPort({ host: '127.0.0.1', port })
-      stranger.send(Buffer.of(kind, 0, 0, 0, 1, 0))
-      expect(await stranger.rest()).toBe('')
+      const unknownPeer = await dialPort({ host: '127.0.0.1', port })
+      unknownPeer.send(Buffer.of(kind, 0, 0, 0, 1, 0))
+      expect(await unknownPeer.rest()).toBe('')
     }
     const join = ['--cluster.join', `127.0.0.1:${port}`, '--cluster.join-timeout', '500ms']
-    const stranger = await startMember('n2', [...join, '--cluster.abort-if-join-fails=false'])
-    expect([node, stranger].map(({ log }) => log.count('node joined'))).toEqual([0, 0])
+    const untrustedNode = await startMember('n2', [...join, '--cluster.abort-if-join-fails=false'])
+    expect([node, untrustedNode].map(({ log }) => log.count('node joined'))).toEqual([0, 0])
     expect(await metricOf(node, 'piko_gossip_packets_dropped_total')).toBeGreaterThan(0)
   },
 )
@@ -149,10 +149,10 @@ async function toldOfPort({ addresses }) {
   )
 }
 
-async function strangerAt({ port }) {
-  const stranger = await dialPort({ host: '127.0.0.1', port })
-  stranger.send(relayStream())
-  return stranger
+async function dialAsUnknownPeer({ port }) {
+  const unknownPeer = await dialPort({ host: '127.0.0.1', port })
+  unknownPeer.send(relayStream())
+  return unknownPeer
 }
 
 test.each([1, 2])(
@@ -170,7 +170,7 @@ test.each([1, 2])(
     await expect.poll(async () => String((await endpoints()).body)).toContain(ENDPOINT)
     const api = new ApiClient({ addresses })
     for (const [put, remove, params, body, words] of WRITES) {
-      const inside = await strangerAt(addresses.gossip)
+      const inside = await dialAsUnknownPeer(addresses.gossip)
       const peer = await service.connection()
       await peer.head()
       await api.get(put, { params, body })
@@ -181,7 +181,7 @@ test.each([1, 2])(
       // All workers have responded, so they have the write.
       peer.send('HTTP/1.1 200 Confidential\r\nContent-Length: 0\r\n\r\n')
       expect(await inside.rest()).not.toContain('Confidential')
-      expect(await (await strangerAt(addresses.gossip)).rest()).toBe('')
+      expect(await (await dialAsUnknownPeer(addresses.gossip)).rest()).toBe('')
       await api.get(remove, { params })
       expect(await toldOfPort({ addresses })).toMatchObject([
         { text: expect.stringContaining('the gossip port is open') },
@@ -197,7 +197,7 @@ test('without a cluster secret, a node that starts with a stored access rule rej
   await new ApiClient(first).get('putAccessRule', { params: { name: 'a' }, body: RULE })
   await first.stop()
   const { addresses, log, server } = await startServer(flags)
-  expect(await (await strangerAt(addresses.gossip)).rest()).toBe('')
+  expect(await (await dialAsUnknownPeer(addresses.gossip)).rest()).toBe('')
   expect(log.messages.filter((text) => text.includes('the gossip port'))).toEqual([
     expect.stringContaining('is closed to other nodes'),
   ])

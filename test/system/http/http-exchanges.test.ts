@@ -18,12 +18,12 @@ import {
 } from '../../support/exchanges/routing-cases.ts'
 import {
   idle,
-  startScene,
+  startFixture,
   startSite,
   type Place,
   type Site,
   type SiteOptions,
-} from '../../support/exchanges/scene.ts'
+} from '../../support/exchanges/fixture.ts'
 import {
   AGENT_TIMEOUT_CASES,
   NODE_TIMEOUT_CASES,
@@ -135,7 +135,7 @@ describe.each(RUN_GROUPS)('HTTP exchanges: %s', (_group, group) => {
         if (WORKERS > 1 && name === OF_ONE_PROCESS) skip('a worker prefers its tunnels')
         expect.hasAssertions()
         if (!concurrent) context.onTestFinished(async () => site.service.clear())
-        await run(await startScene(site, protocol, place, context))
+        await run(await startFixture(site, protocol, place, context))
       })
     })
   })

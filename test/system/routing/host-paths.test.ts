@@ -9,7 +9,7 @@ import { startCluster, startNodeProcess } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
 import { sendHttp2, connectHttp2 } from '../../support/http2/http2-client.ts'
-import { LoginScene, Visitor } from '../../support/auth/login-scene.ts'
+import { LoginFixture, Visitor } from '../../support/auth/login-fixture.ts'
 import { reload, settingsFile, startAgentOf, startServer } from '../../support/piko/piko.ts'
 
 /** Several endpoints under one host: `path` in `proxy.hosts`. And the path in an agent's `addr`. */
@@ -168,34 +168,34 @@ const pathsWith = (www: object) => ({
 })
 
 test('endpoints at different paths of one host have separate login sessions', async () => {
-  const scene = await LoginScene.start()
-  await scene.startNode({ access: LOGINS, proxy: pathsWith({ share_origin: true }) })
-  const visitor = new Visitor(scene)
-  const [wiki, grafana] = [scene.url('app', '/'), scene.url('app', '/grafana/d?a=1')]
+  const fixture = await LoginFixture.start()
+  await fixture.startNode({ access: LOGINS, proxy: pathsWith({ share_origin: true }) })
+  const visitor = new Visitor(fixture)
+  const [wiki, grafana] = [fixture.url('app', '/'), fixture.url('app', '/grafana/d?a=1')]
   expect((await visitor.logIn(grafana, 'alice')).text).toContain('Hello alice')
-  expect(scene.service.requests.at(-1)).toMatchObject({ url: '/d?a=1' })
+  expect(fixture.service.requests.at(-1)).toMatchObject({ url: '/d?a=1' })
   expect((await visitor.request(wiki)).status).toBe(302)
   expect((await visitor.logIn(wiki, 'bob')).text).toContain('Hello bob')
-  const post = await visitor.request(grafana, { origin: scene.url('app') }, { method: 'POST' })
+  const post = await visitor.request(grafana, { origin: fixture.url('app') }, { method: 'POST' })
   expect(post.text).toContain('Hello alice')
-  await visitor.request(scene.url('app', '/grafana/_piko/logout'))
+  await visitor.request(fixture.url('app', '/grafana/_piko/logout'))
   expect(JSON.parse((await visitor.request(grafana, {})).text)).toMatchObject({
-    login_url: scene.url('app', '/grafana/_piko/login'),
+    login_url: fixture.url('app', '/grafana/_piko/login'),
   })
   expect((await visitor.request(wiki)).text).toContain('Hello bob')
 })
 
 test('a public endpoint on the same host as a login endpoint requires share_origin, even for rules added at run time', async () => {
-  const scene = await LoginScene.start()
+  const fixture = await LoginFixture.start()
   const proxy = pathsWith({})
-  await expect(scene.startNode({ access: LOGINS, proxy })).rejects.toThrow('share_origin')
+  await expect(fixture.startNode({ access: LOGINS, proxy })).rejects.toThrow('share_origin')
   const auth = { hmac_secret_key: 'a key of the proxy port with 32 bytes or more' }
-  const node = await scene.startNode({ access: LOGINS, proxy: { ...proxy, auth } })
-  const visitor = new Visitor(scene)
-  const url = scene.url('app', '/grafana/')
+  const node = await fixture.startNode({ access: LOGINS, proxy: { ...proxy, auth } })
+  const visitor = new Visitor(fixture)
+  const url = fixture.url('app', '/grafana/')
   await visitor.logIn(url, 'alice')
   const headers = { host: APP, cookie: visitor.cookieFor(url) }
-  const socket = new WebSocket(`ws://127.0.0.1:${scene.proxy.port}/grafana/`, { headers })
+  const socket = new WebSocket(`ws://127.0.0.1:${fixture.proxy.port}/grafana/`, { headers })
   await once(socket, 'open')
   const closed = once(socket, 'close')
   const body = { endpoint: 'www', allow: ['public'] }

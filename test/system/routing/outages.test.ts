@@ -238,8 +238,8 @@ describe('an unresponsive (silent) tunnel', () => {
     ['listener', { options: { outageTimeoutMs: 0 } }],
   ])(
     'the node closes an unresponsive tunnel immediately if the outage timeout of the %s is 0',
-    async (_, scene) => {
-      const { notice, node } = await stalled(scene)
+    async (_, fixture) => {
+      const { notice, node } = await stalled(fixture)
       notice('node')
       expect([node.log.count('upstream silent'), node.log.count('upstream disconnected')]).toEqual([
         0, 1,
@@ -261,8 +261,8 @@ describe('an unresponsive (silent) tunnel', () => {
   test.each(ONE_PLACE)(
     'a silent tunnel does not count against the tunnel limit of its %s, so its replacement ' +
       'can connect',
-    async (_, scene) => {
-      const { notice, node, link, download } = await stalled(await scene())
+    async (_, fixture) => {
+      const { notice, node, link, download } = await stalled(await fixture())
       notice('node', 'listener')
       await node.log.logged('upstream connected', 2)
       link.resume()
@@ -274,8 +274,8 @@ describe('an unresponsive (silent) tunnel', () => {
   test.each(ONE_PLACE)(
     'a replacement can connect at the tunnel limit even if only the listener noticed the ' +
       'outage (%s limit)',
-    async (_, scene) => {
-      const { notice, node, link, download } = await stalled(await scene())
+    async (_, fixture) => {
+      const { notice, node, link, download } = await stalled(await fixture())
       notice('listener')
       link.resume()
       await node.log.logged('upstream connected', 2)
@@ -287,10 +287,10 @@ describe('an unresponsive (silent) tunnel', () => {
   test.each(ONE_PLACE)(
     'a recovered tunnel stays out of rotation if the tunnel limit of its %s was reached meanwhile',
     async (_, make) => {
-      const scene = await make()
-      const { notice, node, link, url, download } = await stalled(scene)
+      const fixture = await make()
+      const { notice, node, link, url, download } = await stalled(fixture)
       notice('node')
-      await startListener(url, scene.options)
+      await startListener(url, fixture.options)
       link.resume()
       await node.log.logged('upstream is responsive again')
       expect(await metricOf(node, 'piko_upstreams_connected_upstreams')).toBe(1)
@@ -313,15 +313,15 @@ describe('an unresponsive (silent) tunnel', () => {
   })
 
   test('a tenant with a small quota keeps at most eight unresponsive tunnels', async () => {
-    const scene = await ofTenant()
+    const fixture = await ofTenant()
     const { notice, node, service, link } = await stalled({
-      ...scene,
-      options: { ...scene.options, backoff: { minMs: 1, maxMs: 1 } },
+      ...fixture,
+      options: { ...fixture.options, backoff: { minMs: 1, maxMs: 1 } },
     })
     for (let count = 2; count <= 9; count++) {
       notice('node', 'listener')
       await node.log.logged('upstream connected', count)
-      await beginDownload(node, service, scene.fields)
+      await beginDownload(node, service, fixture.fields)
       link.stall()
     }
     notice('node')

@@ -19,7 +19,7 @@ const UPGRADE =
   'Host: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n' +
   'Sec-WebSocket-Key: MDEyMzQ1Njc4OWFiY2RlZg==\r\n\r\n'
 const TUNNEL = `GET /piko/v1/upstream/${ENDPOINT} HTTP/1.1\r\n${UPGRADE}`
-/** Strangers of these tests come from the loopback address. */
+/** The untrusted clients in these tests connect from the loopback address. */
 const NOBODY_EXEMPT = (port: string) => [`--${port}.limits.exempt`, '192.0.2.1']
 
 test('every limit in the metrics is either a setting or a known fixed limit', () => {
@@ -232,18 +232,18 @@ test.each(['proxy', 'upstream'] as const)(
   'a client that floods the %s port with malformed requests is temporarily banned',
   async (port) => {
     const node = await startServer(NOBODY_EXEMPT(port))
-    const strangers: Wire[] = []
+    const attackers: Wire[] = []
     const first = await dialPort(node.addresses[port])
     first.send('no HTTP\r\n\r\n')
     expect((await first.message()).status).toBe(400)
     // As many within a second as make a flood, on machines of any speed.
     while ((await exceeded(node, `${port}.limits.flood_ban`)) === 0) {
       const wires = Array.from({ length: 30 }, async () => dialPort(node.addresses[port]))
-      strangers.push(...(await Promise.all(wires)))
-      for (const wire of strangers.slice(-wires.length)) wire.send('no HTTP\r\n\r\n')
+      attackers.push(...(await Promise.all(wires)))
+      for (const wire of attackers.slice(-wires.length)) wire.send('no HTTP\r\n\r\n')
     }
     await node.stop()
-    const answers = await Promise.all(strangers.map(async (wire) => wire.rest()))
+    const answers = await Promise.all(attackers.map(async (wire) => wire.rest()))
     expect(new Set(answers.map((answer) => answer.slice(0, 12)))).toEqual(
       new Set(['HTTP/1.1 400', '']),
     )

@@ -106,16 +106,16 @@ test("Invalid tokens do not lock out valid clients, and a flood of them bans the
   skipWithout('loopback range')
   const node = await startServer([...AUTH('proxy'), '--proxy.limits.exempt=192.0.2.1'])
   countStrikesInOneWindow()
-  const stranger = connect({
+  const attacker = connect({
     host: '127.0.0.1',
     port: node.addresses.proxy.port,
     localAddress: '127.0.0.2',
   })
-  stranger.on('error', () => {}).resume()
-  const ended = new Promise((resolve) => stranger.once('close', resolve))
+  attacker.on('error', () => {}).resume()
+  const ended = new Promise((resolve) => attacker.once('close', resolve))
   const bad = (i: number) => `${BEARER(`e${i}`).trimEnd().slice(0, -4)}AAAA\r\n`
   const flood = Array.from({ length: 2_000 }, (_, i) => GET(bad(i)))
-  stranger.write(flood.join(''))
+  attacker.write(flood.join(''))
   expect(await answerTo(node, 'proxy', GET(BEARER(ENDPOINT)))).toBe('502 no available upstreams')
   await ended
   await node.log.entry('limit exceeded', ({ limit }) => limit === 'bad_tokens')
@@ -178,11 +178,11 @@ test('An agent that violates the protocol or floods loses its tunnel, without af
     Array.from({ length: 2_000 }, () => frame('000200010000000000000001')),
   )
   for (const bytes of [frame('ff'.repeat(12)), Buffer.from('no WebSocket'), pings]) {
-    const stranger = await dialPort(piko.node.addresses.upstream)
-    stranger.send(REGISTER().replace(ENDPOINT, 'strangers'))
-    await stranger.until('\r\n\r\n')
-    stranger.send(bytes)
-    await stranger.ending()
+    const attacker = await dialPort(piko.node.addresses.upstream)
+    attacker.send(REGISTER().replace(ENDPOINT, 'attackers'))
+    await attacker.until('\r\n\r\n')
+    attacker.send(bytes)
+    await attacker.ending()
   }
   const client = await piko.dial()
   client.send(GET())
@@ -293,14 +293,17 @@ test('With `cluster.secret`, a host that lacks the secret can neither join nor l
   for (const secret of [[], ['--cluster.secret', 'another'.repeat(5)]]) {
     const admin = await freeAddress()
     const adminFlag = `--admin.bind-addr=${admin.host}:${admin.port}`
-    const stranger = beginServer([...join, alone, adminFlag, ...secret])
+    const untrustedNode = beginServer([...join, alone, adminFlag, ...secret])
     // A node without a secret starts alone if the rejection takes over a second.
-    await Promise.race([stranger.started, stranger.log.mentions('the cluster secret differs')])
+    await Promise.race([
+      untrustedNode.started,
+      untrustedNode.log.mentions('the cluster secret differs'),
+    ])
     for (const node of [n1, { addresses: { admin } }]) {
       const nodes = JSON.parse((await adminPage(node, '/status/cluster/nodes')).text) as unknown[]
       expect(nodes).toHaveLength(1)
     }
-    await stranger.stop()
+    await untrustedNode.stop()
   }
 })
 

@@ -68,9 +68,9 @@ const CLIENTS = {
 test.each(Object.keys(CLIENTS))(
   '%s delivers the whole upload to a service that half-closed first',
   async (name) => {
-    const scene = await start()
-    const received = scene.accepted.then(async (socket) => (await buffer(socket)).length)
-    const [count] = await Promise.all([received, CLIENTS[name](scene)])
+    const fixture = await start()
+    const received = fixture.accepted.then(async (socket) => (await buffer(socket)).length)
+    const [count] = await Promise.all([received, CLIENTS[name](fixture)])
     expect(count).toBe(PIECES * PIECE.length)
   },
 )

@@ -59,8 +59,8 @@ test.for(['send-proxy', 'send-proxy-v2', 'send-proxy-v2-ssl'])(
   "services see the client IP from HAProxy's %s, with and without TLS",
   async (option, { skip }) => {
     skipWithout('loopback range')
-    const obstacle = whyNoProgram('haproxy')
-    if (obstacle !== undefined) skip(obstacle)
+    const skipReason = whyNoProgram('haproxy')
+    if (skipReason !== undefined) skip(skipReason)
     const { cert, key } = authority.issue()
     const secure = ['--proxy.tls.cert', cert, '--proxy.tls.key', key]
     for (const [flags, tls] of [[[]], [secure, { ca: authority.pem }]] as const) {
@@ -185,8 +185,8 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     "%s behind an agent gets the client's address through the PROXY protocol",
     async (program, { skip }) => {
       skipWithout('loopback range')
-      const obstacle = whyNoProgram(program)
-      if (obstacle !== undefined) skip(obstacle)
+      const skipReason = whyNoProgram(program)
+      if (skipReason !== undefined) skip(skipReason)
       const nodes = await startCluster(placement === 'one node' ? 1 : 2, {
         flags: ['--proxy.tls.passthrough=on'],
       })

@@ -4,7 +4,7 @@ import { signToken } from '../../support/auth/token-keys.ts'
 import { metricOf } from '../../support/piko/cluster.ts'
 import { ENDPOINT } from '../../support/piko/piko.ts'
 import { endAt } from '../../support/piko/tcp.ts'
-import { expectEcho, OLD_KEY, startTenantScene } from '../../support/piko/tenant-scene.ts'
+import { expectEcho, OLD_KEY, startTenantFixture } from '../../support/piko/tenant-fixture.ts'
 
 const limits = { requests_in_flight: 1 }
 
@@ -31,37 +31,37 @@ const countPaths = async ({ entry }) => metricOf(entry, 'piko_proxy_requests_in_
 test.each([1, 2])(
   "through %d nodes, a connection at its tenant's quota takes over from its silent path",
   async (nodeCount) => {
-    const scene = await startTenantScene({ nodeCount, limits })
-    const { client, address } = await scene.connect()
+    const fixture = await startTenantFixture({ nodeCount, limits })
+    const { client, address } = await fixture.connect()
     for (let i = 0; i < 3; i++) {
-      scene.clientLink.stall()
-      scene.clientLink.resetClients()
+      fixture.clientLink.stall()
+      fixture.clientLink.resetClients()
       await expectEcho(client)
     }
-    expect(await metricOf(scene.entry, 'piko_tenant_limits_exceeded_total')).toBe(0)
-    await expect.poll(async () => countPaths(scene)).toBe(1)
+    expect(await metricOf(fixture.entry, 'piko_tenant_limits_exceeded_total')).toBe(0)
+    await expect.poll(async () => countPaths(fixture)).toBe(1)
     expect(await endAt(address)).toBe('reset')
   },
 )
 
 test('a ticket gives no slot to another caller, and a guessed one to nobody', async () => {
-  const scene = await startTenantScene({ limits })
-  const ticket = await openPath(scene, 'ann')
-  expect(await openPath(scene, 'eve', ticket)).toBe(429)
-  expect(await openPath(scene, 'ann', { ...ticket, secret: '0'.repeat(32) })).toBe(429)
-  expect(await openPath(scene, 'ann', ticket)).toBe(101)
+  const fixture = await startTenantFixture({ limits })
+  const ticket = await openPath(fixture, 'ann')
+  expect(await openPath(fixture, 'eve', ticket)).toBe(429)
+  expect(await openPath(fixture, 'ann', { ...ticket, secret: '0'.repeat(32) })).toBe(429)
+  expect(await openPath(fixture, 'ann', ticket)).toBe(101)
 })
 
 test('one resume at a time can take over, and a failed one leaves the path open', async () => {
-  const scene = await startTenantScene({ limits })
-  const ticket = await openPath(scene, 'ann')
-  scene.agentLink.stall()
-  const first = openPath(scene, 'ann', ticket, 1)
-  await expect.poll(async () => countPaths(scene)).toBe(2)
-  expect(await openPath(scene, 'ann', ticket, 2)).toBe(429)
-  scene.agentLink.resume()
+  const fixture = await startTenantFixture({ limits })
+  const ticket = await openPath(fixture, 'ann')
+  fixture.agentLink.stall()
+  const first = openPath(fixture, 'ann', ticket, 1)
+  await expect.poll(async () => countPaths(fixture)).toBe(2)
+  expect(await openPath(fixture, 'ann', ticket, 2)).toBe(429)
+  fixture.agentLink.resume()
   expect(await first).toBe(101)
-  expect(await openPath(scene, 'ann', ticket, 1)).toBe(502)
-  await expect.poll(async () => countPaths(scene)).toBe(1)
-  expect(await openPath(scene, 'ann', ticket, 3)).toBe(101)
+  expect(await openPath(fixture, 'ann', ticket, 1)).toBe(502)
+  await expect.poll(async () => countPaths(fixture)).toBe(1)
+  expect(await openPath(fixture, 'ann', ticket, 3)).toBe(101)
 })

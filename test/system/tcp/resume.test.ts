@@ -40,7 +40,7 @@ async function startService() {
 }
 
 /** Starts the nodes and an agent, with a link that can be cut before the agent and the clients. */
-async function startScene({
+async function startFixture({
   nodeCount = 1,
   flags = [],
   yaml = '',
@@ -85,23 +85,23 @@ async function exchange({ client, server }, interrupt = () => {}, byteCount = 60
 
 describe.each([1, 2])('through %d nodes', (nodeCount) => {
   test('piko forward survives the loss of either link, and sends the PROXY header once', async () => {
-    const scene = await startScene({ nodeCount, agentFlags: ['--proxy-protocol', 'v2'] })
-    const ends = await connectForward(scene)
+    const fixture = await startFixture({ nodeCount, agentFlags: ['--proxy-protocol', 'v2'] })
+    const ends = await connectForward(fixture)
     await ends.server.bytes((await ends.server.bytes(16)).readUInt16BE(14))
     await exchange(ends)
-    await exchange(ends, () => scene.clientLink.cut())
-    await exchange(ends, () => scene.agentLink.cut())
+    await exchange(ends, () => fixture.clientLink.cut())
+    await exchange(ends, () => fixture.agentLink.cut())
     ends.client.finish()
-    scene.agentLink.cut()
+    fixture.agentLink.cut()
     expect([await ends.server.rest(), await ends.server.ending()]).toEqual(['', 'end'])
     ends.server.send('last')
     ends.server.finish()
     expect([await ends.client.rest(), await ends.client.ending()]).toEqual(['last', 'end'])
-    expect(scene.agent.log.count('connection opened')).toBe(1)
+    expect(fixture.agent.log.count('connection opened')).toBe(1)
   })
 
   test("a WebSocket survives the loss of the agent's tunnel", async () => {
-    const { service, entry, agentLink } = await startScene({ nodeCount, start: startAgent })
+    const { service, entry, agentLink } = await startFixture({ nodeCount, start: startAgent })
     const { client, server } = await connectWebSocket({ service, entry })
     await exchange({ client, server })
     await exchange({ client, server }, () => agentLink.cut())
@@ -111,25 +111,25 @@ describe.each([1, 2])('through %d nodes', (nodeCount) => {
 })
 
 test('a connection resumes when both links go silent', async () => {
-  const scene = await startScene({ nodeCount: 2 })
-  const silentClient = await connectForward(scene)
+  const fixture = await startFixture({ nodeCount: 2 })
+  const silentClient = await connectForward(fixture)
   await exchange(silentClient)
-  scene.clientLink.stall()
+  fixture.clientLink.stall()
   // This client's link works, so only the nodes' report can make it look for a new path.
-  const otherClient = await connectForward(scene)
+  const otherClient = await connectForward(fixture)
   await exchange(otherClient)
-  scene.agentLink.stall()
+  fixture.agentLink.stall()
   await Promise.all([exchange(silentClient), exchange(otherClient)])
-  expect(scene.agent.log.count('connection opened')).toBe(2)
+  expect(fixture.agent.log.count('connection opened')).toBe(2)
 })
 
 test('a connection to a network target resumes', async () => {
   const start = async (upstream, { port }) => startNetworkAgent(upstream, [`127.0.0.1:${port}`])
-  const scene = await startScene({ start })
-  const ends = await connectForward(scene, ['--target', `127.0.0.1:${scene.service.port}`])
+  const fixture = await startFixture({ start })
+  const ends = await connectForward(fixture, ['--target', `127.0.0.1:${fixture.service.port}`])
   await exchange(ends)
-  await exchange(ends, () => scene.agentLink.cut())
-  expect(scene.agent.log.count('connection opened')).toBe(1)
+  await exchange(ends, () => fixture.agentLink.cut())
+  expect(fixture.agent.log.count('connection opened')).toBe(1)
 })
 
 test('a stopping node hands a connection off instead of waiting for it', async () => {
@@ -148,16 +148,16 @@ test('a stopping node hands a connection off instead of waiting for it', async (
 })
 
 test('metrics count one connection, each byte once, and the resume', async () => {
-  const scene = await startScene()
-  const ends = await connectForward(scene)
-  const metric = async (name) => metricOf(scene.entry, `piko_proxy_${name}_total`)
+  const fixture = await startFixture()
+  const ends = await connectForward(fixture)
+  const metric = async (name) => metricOf(fixture.entry, `piko_proxy_${name}_total`)
   await exchange(ends, undefined, 100)
   // After a second round trip, the agent knows that the client has its ticket.
   await exchange(ends, undefined, 100)
-  scene.clientLink.stall()
+  fixture.clientLink.stall()
   ends.server.send('replayed')
   await eventually(async () => expect(await metric('tcp_sent_bytes')).toBe(208))
-  scene.clientLink.cut()
+  fixture.clientLink.cut()
   await ends.client.until('replayed')
   await exchange(ends, undefined, 100)
   const names = ['tcp_connections', 'connection_resumes', 'tcp_received_bytes', 'tcp_sent_bytes']
@@ -165,7 +165,7 @@ test('metrics count one connection, each byte once, and the resume', async () =>
 })
 
 test('the SDK replays what was written, even if the application has reused its buffer', async () => {
-  const { service, clientLink } = await startScene()
+  const { service, clientLink } = await startFixture()
   const connection = await dial(ENDPOINT, { url: `http://127.0.0.1:${clientLink.address.port}` })
   onTestFinished(() => void connection.destroy())
   const server = await service.connection()
@@ -188,10 +188,10 @@ test.each([
 ])(
   'with stream.resume off at %s, a lost link resets the connection',
   async (_hop, options, flags) => {
-    const scene = await startScene(options)
-    const ends = await connectForward(scene, flags)
+    const fixture = await startFixture(options)
+    const ends = await connectForward(fixture, flags)
     await exchange(ends)
-    scene.clientLink.cut()
+    fixture.clientLink.cut()
     expect([await ends.client.ending(), await ends.server.ending()]).toEqual(['reset', 'reset'])
   },
 )
@@ -218,21 +218,22 @@ describe('access', () => {
   }
 
   test('a resume needs both the secret and a token of the same caller', async () => {
-    const scene = await startScene({ flags: KEYED, nodeCount: 2 })
-    const ticket = await openPath(scene, 'ann')
-    expect(await openPath(scene, 'eve', ticket)).toBe(410)
-    expect(await openPath(scene, 'ann', { ...ticket, secret: '0'.repeat(32) })).toBe(410)
-    expect(await openPath(scene, 'ann', ticket)).toBe(101)
-    expect(scene.agent.log.count('connection opened')).toBe(1)
-    expect(JSON.stringify(scene.entry.log.everything())).not.toContain(ticket.secret)
+    const fixture = await startFixture({ flags: KEYED, nodeCount: 2 })
+    const ticket = await openPath(fixture, 'ann')
+    expect(await openPath(fixture, 'eve', ticket)).toBe(410)
+    expect(await openPath(fixture, 'ann', { ...ticket, secret: '0'.repeat(32) })).toBe(410)
+    expect(await openPath(fixture, 'ann', ticket)).toBe(101)
+    expect(fixture.agent.log.count('connection opened')).toBe(1)
+    expect(JSON.stringify(fixture.entry.log.everything())).not.toContain(ticket.secret)
   })
 
   test("an agent that copies a listener's ID and address receives nothing of a resume", async () => {
-    const scene = await startScene({ flags: KEYED })
-    const ticket = await openPath(scene, 'ann')
-    const tunnels = JSON.stringify(await new ApiClient(scene.entry).get('listTunnels'))
+    const fixture = await startFixture({ flags: KEYED })
+    const ticket = await openPath(fixture, 'ann')
+    const tunnels = JSON.stringify(await new ApiClient(fixture.entry).get('listTunnels'))
     const [, listenerId] = /"listener_id":"(\w+)"/.exec(tunnels)
-    const url = `ws://127.0.0.1:${scene.entry.addresses.upstream.port}/piko/v1/upstream/${ENDPOINT}`
+    const { upstream } = fixture.entry.addresses
+    const url = `ws://127.0.0.1:${upstream.port}/piko/v1/upstream/${ENDPOINT}`
     const headers = {
       ...buildAnnouncementHeaders({ listenerId }),
       'x-piko-resume-secret': ticket.address,
@@ -242,8 +243,8 @@ describe('access', () => {
       const socket = new WebSocket(url, { headers }).on('message', (data) => received.push(data))
       return once(socket, 'open').then(() => socket)
     })
-    await scene.agent.stop()
-    expect(await openPath(scene, 'ann', ticket)).toBe(502)
+    await fixture.agent.stop()
+    expect(await openPath(fixture, 'ann', ticket)).toBe(502)
     impostor.close()
     await once(impostor, 'close')
     expect(Buffer.concat(received).toString()).not.toContain(ticket.secret)
@@ -253,32 +254,32 @@ describe('access', () => {
     ['revokeTokens', { body: { sub: 'eve' } }],
     ['blockEndpoint', { params: { id: ENDPOINT } }],
   ])('after %s, a client that missed the reset cannot resume', async (operation, call) => {
-    const scene = await startScene({ flags: KEYED })
+    const fixture = await startFixture({ flags: KEYED })
     const token = await signToken(KEY, { sub: 'eve' })
-    const ends = await connectForward(scene, ['--connect.token', token])
+    const ends = await connectForward(fixture, ['--connect.token', token])
     await exchange(ends)
-    scene.clientLink.stall()
-    await new ApiClient(scene.entry).get(operation, call)
+    fixture.clientLink.stall()
+    await new ApiClient(fixture.entry).get(operation, call)
     expect(await ends.server.ending()).toBe('reset')
-    scene.clientLink.cut()
+    fixture.clientLink.cut()
     expect(await ends.client.ending()).toBe('reset')
     expect(ends.log.fieldsOf('connection not resumed')[0].reason).toMatch(/^40[13]: /)
   })
 
   test("resumes do not count against a rule's rate", async () => {
     const yaml = `proxy: { access: [{ endpoint: ${ENDPOINT}, allow: [public], rate: 1/h }] }`
-    const scene = await startScene({ yaml })
-    const ends = await connectForward(scene)
+    const fixture = await startFixture({ yaml })
+    const ends = await connectForward(fixture)
     await exchange(ends)
-    await exchange(ends, () => scene.clientLink.cut())
+    await exchange(ends, () => fixture.clientLink.cut())
     expect(await endAt(ends.address)).toBe('reset')
   })
 
   test('the agent resets a detached connection at the timeout', async () => {
-    const scene = await startScene({ agentFlags: ['--stream.outage-timeout', '100ms'] })
-    const ends = await connectForward(scene)
+    const fixture = await startFixture({ agentFlags: ['--stream.outage-timeout', '100ms'] })
+    const ends = await connectForward(fixture)
     await exchange(ends)
-    await scene.entry.stop()
+    await fixture.entry.stop()
     expect([await ends.client.ending(), await ends.server.ending()]).toEqual(['reset', 'reset'])
   })
 })
@@ -287,15 +288,19 @@ describe('access', () => {
 describe('a detached connection ends at the agent', () => {
   const LONG = ['--stream.outage-timeout', '10m']
   const startKeyed = async () =>
-    startScene({ flags: [...KEYED, ...LONG, CLUSTER_SECRET_FLAG], agentFlags: LONG, nodeCount: 2 })
+    startFixture({
+      flags: [...KEYED, ...LONG, CLUSTER_SECRET_FLAG],
+      agentFlags: LONG,
+      nodeCount: 2,
+    })
   const revoke = async ({ entry }) =>
     new ApiClient(entry).get('revokeTokens', { body: { sub: 'eve' } })
 
-  async function connectAsEve(scene, kind) {
+  async function connectAsEve(fixture, kind) {
     const token = await signToken(KEY, { sub: 'eve' })
     const ends = await (kind === 'a WebSocket'
-      ? connectWebSocket(scene, `Authorization: Bearer ${token}\r\n`)
-      : connectForward(scene, ['--connect.token', token]))
+      ? connectWebSocket(fixture, `Authorization: Bearer ${token}\r\n`)
+      : connectForward(fixture, ['--connect.token', token]))
     await exchange(ends, undefined, 100)
     await exchange(ends, undefined, 100)
     return ends
@@ -307,14 +312,14 @@ describe('a detached connection ends at the agent', () => {
     ['piko forward', 'is revoked'],
     ['piko forward', 'resets'],
   ])('when its tunnel returns, if %s %s in the meantime', async (kind, event) => {
-    const scene = await startKeyed()
-    const { client, server, log } = await connectAsEve(scene, kind)
-    scene.agentLink.takeDown()
-    await waitForEndpoint(scene.entry, 'n1', { upstreams: 0 })
+    const fixture = await startKeyed()
+    const { client, server, log } = await connectAsEve(fixture, kind)
+    fixture.agentLink.takeDown()
+    await waitForEndpoint(fixture.entry, 'n1', { upstreams: 0 })
     await log?.logged('waiting to resume a connection')
     if (event === 'resets') client.reset()
-    else await Promise.all([revoke(scene), expect(client.ending()).resolves.toBe('reset')])
-    scene.agentLink.bringUp()
+    else await Promise.all([revoke(fixture), expect(client.ending()).resolves.toBe('reset')])
+    fixture.agentLink.bringUp()
     expect(await server.ending()).toBe('reset')
   })
 
@@ -324,40 +329,42 @@ describe('a detached connection ends at the agent', () => {
     ['piko forward', 'is revoked'],
     ['piko forward', 'resets'],
   ])('even if the abort goes into a dead tunnel, when %s %s', async (kind, event) => {
-    const scene = await startKeyed()
-    const { client, server } = await connectAsEve(scene, kind)
-    scene.agentLink.stall()
+    const fixture = await startKeyed()
+    const { client, server } = await connectAsEve(fixture, kind)
+    fixture.agentLink.stall()
     if (event === 'resets') client.reset()
-    else await revoke(scene)
+    else await revoke(fixture)
     await eventually(async () =>
-      expect(await metricOf(scene.entry, 'piko_proxy_requests_in_flight')).toBe(0),
+      expect(await metricOf(fixture.entry, 'piko_proxy_requests_in_flight')).toBe(0),
     )
-    scene.agentLink.cut()
+    fixture.agentLink.cut()
     expect(await server.ending()).toBe('reset')
   })
 
   test('if its client is revoked and never returns', async () => {
-    const scene = await startKeyed()
-    const { server, log } = await connectAsEve(scene, 'piko forward')
-    scene.clientLink.takeDown()
+    const fixture = await startKeyed()
+    const { server, log } = await connectAsEve(fixture, 'piko forward')
+    fixture.clientLink.takeDown()
     await log.logged('waiting to resume a connection')
-    await revoke(scene)
+    await revoke(fixture)
     expect(await server.ending()).toBe('reset')
-    expect(scene.agent.log.fieldsOf('connection aborted')[0].reason).toMatch(/no longer has access/)
+    expect(fixture.agent.log.fieldsOf('connection aborted')[0].reason).toMatch(
+      /no longer has access/,
+    )
   })
 
   test('if its resume is denied, although no node saw it lose its access', async () => {
-    const scene = await startKeyed()
+    const fixture = await startKeyed()
     let token = await signToken(KEY, { sub: 'eve' })
-    const url = `http://127.0.0.1:${scene.clientLink.address.port}`
+    const url = `http://127.0.0.1:${fixture.clientLink.address.port}`
     const connection = await dial(ENDPOINT, { url, token: () => token })
-    const server = await scene.service.connection()
+    const server = await fixture.service.connection()
     server.send('hello')
     await once(connection, 'data')
     connection.write('hello')
     await server.until('hello')
     token = await signToken(KEY, { sub: 'eve', exp: 1 })
-    scene.clientLink.cut()
+    fixture.clientLink.cut()
     await once(connection, 'error')
     expect(await server.ending()).toBe('reset')
   })
@@ -368,18 +375,18 @@ describe('a network agent', () => {
     const LONG = ['--stream.outage-timeout', '10m']
     const start = async (upstream, { port }, options) =>
       startNetworkAgent(upstream, [`127.0.0.1:${port}`], { ...options, endpointId: 'site' })
-    const scene = await startScene({ start, flags: LONG, agentFlags: LONG })
-    const api = new ApiClient(scene.entry)
-    const body = { via: 'site', target: `127.0.0.1:${scene.service.port}`, protocol: 'tcp' }
+    const fixture = await startFixture({ start, flags: LONG, agentFlags: LONG })
+    const api = new ApiClient(fixture.entry)
+    const body = { via: 'site', target: `127.0.0.1:${fixture.service.port}`, protocol: 'tcp' }
     const call = { params: { id: ENDPOINT }, body }
     await api.get('putService', call)
     await eventually(async () =>
-      expect(await metricOf(scene.entry, 'piko_upstreams_registered_endpoints')).toBe(2),
+      expect(await metricOf(fixture.entry, 'piko_upstreams_registered_endpoints')).toBe(2),
     )
-    const ends = await connectForward(scene)
+    const ends = await connectForward(fixture)
     await exchange(ends, undefined, 100)
-    await exchange(ends, () => scene.clientLink.cut())
-    return { ...scene, ...ends, api, call }
+    await exchange(ends, () => fixture.clientLink.cut())
+    return { ...fixture, ...ends, api, call }
   }
 
   test.each(['putService', 'deleteService'])(

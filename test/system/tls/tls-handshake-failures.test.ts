@@ -41,7 +41,7 @@ describe.each(PORTS)('mTLS on the %s port', (port) => {
 
   test.each([
     ['expired', setup.authority.issue({ expired: true }), 'CERT_HAS_EXPIRED'],
-    ['from an unknown CA', new TestCa('Stranger').issue(), 'UNABLE_TO_GET_ISSUER_CERT_LOCALLY'],
+    ['from an unknown CA', new TestCa('Other CA').issue(), 'UNABLE_TO_GET_ISSUER_CERT_LOCALLY'],
   ])(
     'a client certificate that is %s is rejected, and the reason is logged',
     async (_name, files, reason) => {

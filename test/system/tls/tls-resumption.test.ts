@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { startNodeProcess } from '../../support/piko/cluster.ts'
 import { startServer } from '../../support/piko/piko.ts'
 import { CLUSTER_SECRET_FLAG, TlsSetup } from '../../support/tls/tls-setup.ts'
-import { visitTls } from '../../support/tls/tls-visit.ts'
+import { probeTls } from '../../support/tls/tls-probe.ts'
 
 const setup = new TlsSetup('mTLS')
 const WITHOUT_SECRET = setup.serverFlags.filter((flag) => flag !== CLUSTER_SECRET_FLAG)
@@ -13,12 +13,12 @@ const ACROSS_THE_HOUR = { retry: 1 }
 
 /** Whether each of the ports resumes a session of the first. */
 async function resumedAt(first, others) {
-  const { session } = await visitTls(first.port, setup.connectOptions)
-  const visits = await Promise.all(
-    others.map(async ({ port }) => visitTls(port, { ...setup.connectOptions, session })),
+  const { session } = await probeTls(first.port, setup.connectOptions)
+  const results = await Promise.all(
+    others.map(async ({ port }) => probeTls(port, { ...setup.connectOptions, session })),
   )
-  expect(visits.map(({ isServed }) => isServed)).not.toContain(false)
-  return visits.map(({ isResumed }) => isResumed)
+  expect(results.map(({ isServed }) => isServed)).not.toContain(false)
+  return results.map(({ isResumed }) => isResumed)
 }
 
 test(

@@ -8,7 +8,7 @@ import { TlsSetup } from '../../support/tls/tls-setup.ts'
 /** Agents trust what the system trusts, as the Go Piko's do. */
 
 const setup = new TlsSetup('TLS')
-const stranger = new TlsSetup('TLS')
+const otherSetup = new TlsSetup('TLS')
 
 /** What an agent logs of its first attempt to connect. */
 async function outcome(
@@ -33,12 +33,12 @@ test.each([
 })
 
 test('a CA that is not in the system trust store is rejected', async () => {
-  expect(await outcome({ SSL_CERT_FILE: stranger.authority.cert })).toBe('disconnected')
+  expect(await outcome({ SSL_CERT_FILE: otherSetup.authority.cert })).toBe('disconnected')
 })
 
 test('root_cas replaces the system trust store', async () => {
   const env = { SSL_CERT_FILE: setup.authority.cert }
-  const flags = [`--connect.tls.root-cas=${stranger.authority.cert}`]
+  const flags = [`--connect.tls.root-cas=${otherSetup.authority.cert}`]
   expect(await outcome(env, flags)).toBe('disconnected')
 })
 

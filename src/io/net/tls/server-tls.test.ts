@@ -3,7 +3,7 @@ import { copyFileSync } from 'node:fs'
 import { createServer } from 'node:tls'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { readCertificate, TestCa } from '#test/support/tls/certificates.ts'
-import { visitTls } from '#test/support/tls/tls-visit.ts'
+import { probeTls } from '#test/support/tls/tls-probe.ts'
 import { ServerTls, TICKET_PERIOD_MS } from './server-tls.ts'
 
 const authority = new TestCa()
@@ -33,9 +33,9 @@ describe.each(['TLSv1.2', 'TLSv1.3'])('%s', (maxVersion) => {
   const anonymous = { ca: authority.pem, maxVersion }
   const client = { ...anonymous, ...readCertificate(authority.issue()) }
   const resumes = async (from, to, options = client) => {
-    const { session } = await visitTls(from.port, options)
+    const { session } = await probeTls(from.port, options)
     expect(session).toBeDefined()
-    return (await visitTls(to.port, { ...options, session })).isResumed
+    return (await probeTls(to.port, { ...options, session })).isResumed
   }
 
   test("session tickets: identically configured servers resume each other's sessions, for every SNI name", async () => {
@@ -61,10 +61,10 @@ describe.each(['TLSv1.2', 'TLSv1.3'])('%s', (maxVersion) => {
     const [open, one, other] = [await listen({ clientCas: '' }), await listen(), await listen()]
     const refused = { ...anonymous, ...readCertificate(untrustedCa.issue()) }
     for (const { session } of [
-      await visitTls(open.port, anonymous),
-      await visitTls(one.port, refused),
+      await probeTls(open.port, anonymous),
+      await probeTls(one.port, refused),
     ]) {
-      expect((await visitTls(other.port, { ...anonymous, session })).isServed).toBe(false)
+      expect((await probeTls(other.port, { ...anonymous, session })).isServed).toBe(false)
     }
   })
 
@@ -72,11 +72,11 @@ describe.each(['TLSv1.2', 'TLSv1.3'])('%s', (maxVersion) => {
     const startMs = Date.now() - (Date.now() % TICKET_PERIOD_MS)
     setClock(startMs)
     const [one, other] = [await listen(), await listen()]
-    const { session } = await visitTls(one.port, client)
+    const { session } = await probeTls(one.port, client)
     setClock(startMs + TICKET_PERIOD_MS - 1)
-    expect((await visitTls(other.port, { ...client, session })).isResumed).toBe(true)
+    expect((await probeTls(other.port, { ...client, session })).isResumed).toBe(true)
     setClock(startMs + TICKET_PERIOD_MS)
-    expect((await visitTls(other.port, { ...client, session })).isResumed).toBe(false)
+    expect((await probeTls(other.port, { ...client, session })).isResumed).toBe(false)
     expect(await resumes(one, other)).toBe(true)
   })
 
@@ -85,10 +85,10 @@ describe.each(['TLSv1.2', 'TLSv1.3'])('%s', (maxVersion) => {
     const clientCas = new TestCa().cert
     copyFileSync(authority.cert, clientCas)
     const [one, other] = [await listen({ clientCas }), await listen({ clientCas })]
-    const { session } = await visitTls(one.port, client)
+    const { session } = await probeTls(one.port, client)
     copyFileSync(untrustedCa.cert, clientCas)
     for (const { tls } of [one, other]) expect(tls.reloadFiles(Date.now())).toBe(true)
-    expect((await visitTls(one.port, { ...client, session })).isServed).toBe(false)
+    expect((await probeTls(one.port, { ...client, session })).isServed).toBe(false)
     const next = { ...anonymous, ...readCertificate(untrustedCa.issue()) }
     expect(await resumes(one, other, next)).toBe(true)
   })

@@ -1,7 +1,7 @@
 import { FrameType, Flag, HEADER_BYTES, writeHeader } from '#core/yamux/frame.ts'
 import { encodeRaw, OP } from '../../../conformance/raw-frame.ts'
 import type { Row } from '../rows.ts'
-import { hasStatus, sendStrangers } from '../strangers.ts'
+import { hasStatus, startRawClients } from '../raw-clients.ts'
 
 const TUNNELS = 8
 /** About the size of one read of a node. */
@@ -21,21 +21,21 @@ export function handshake(path: string, fields = ''): string {
 function floodsOf(port: 'upstream' | 'proxy', path: string) {
   return (name: string, chunk: Uint8Array, first: Uint8Array = Buffer.of()): Row => ({
     name,
-    proof: { answers: TUNNELS, chunks: TUNNELS },
-    begin: async (party) =>
-      sendStrangers(party, {
-        port: party.orders.ports[port],
+    minCounts: { answers: TUNNELS, chunks: TUNNELS },
+    begin: async (attacker) =>
+      startRawClients(attacker, {
+        port: attacker.config.ports[port],
         count: TUNNELS,
         addresses: TUNNELS,
         opening: Buffer.concat([Buffer.from(handshake(path)), first]),
         isAnswer: hasStatus('101'),
-        listensFirst: true,
+        waitsForAnswer: true,
         chunk,
       }),
   })
 }
 
-const tunnel = floodsOf('upstream', '/piko/v1/upstream/strangers')
+const tunnel = floodsOf('upstream', '/piko/v1/upstream/attackers')
 
 /** TCP connections to the quiet client's endpoint, which have no yamux session. */
 const tcpRoute = floodsOf('proxy', '/_piko/v1/tcp/go')

@@ -3,8 +3,8 @@ import { createHash } from 'node:crypto'
 import { deepStrictEqual, ok } from 'node:assert/strict'
 import fc from 'fast-check'
 import { REFUSED_MESSAGES, TO } from '../../../support/http/refused-requests.ts'
-import { blows, cuts, pieces, struck } from '../damage.ts'
-import type { Blow } from '../damage.ts'
+import { mutations, cuts, pieces, applyMutations } from '../damage.ts'
+import type { Mutation } from '../damage.ts'
 import { EdgeWorld } from '../edge-world.ts'
 import type { Leave } from '../edge-world.ts'
 import { fuzzTarget } from '../fuzz-target.ts'
@@ -105,14 +105,14 @@ const connection = fc.record({
   messages: fc.array(message, { minLength: 1, maxLength: 6 }),
   leave,
   // For damaged bytes, only the order of responses is checked.
-  damage: fc.oneof({ weight: 3, arbitrary: fc.constant<readonly Blow[]>([]) }, blows),
+  damage: fc.oneof({ weight: 3, arbitrary: fc.constant<readonly Mutation[]>([]) }, mutations),
   cuts,
 })
 
 interface Script {
   readonly messages: readonly (readonly [Kind, string])[]
   readonly leave: Leave
-  readonly damage: readonly Blow[]
+  readonly damage: readonly Mutation[]
   readonly cuts: readonly number[]
 }
 
@@ -179,10 +179,10 @@ export const edgeHttp1 = fuzzTarget(
 
 async function tryOne(edge: EdgeWorld, script: Script): Promise<void> {
   const id = connectionId()
-  const expected = foretell(id, script)
+  const expected = predict(id, script)
   const whole = Buffer.from(expected.bytes, 'latin1')
   const isDamaged = script.damage.length > 0
-  const bytes = isDamaged ? struck(whole, script.damage) : whole
+  const bytes = isDamaged ? applyMutations(whole, script.damage) : whole
   // The last response of a damaged connection is unknown.
   const leaving = isDamaged && script.leave === 'served' ? 'finish' : script.leave
   const isServed = (answer: string) => !expected.closes && isWhole(answer, expected)
@@ -190,7 +190,7 @@ async function tryOne(edge: EdgeWorld, script: Script): Promise<void> {
   const check = (): void => {
     const about = `\n${JSON.stringify({ id, sent: Buffer.from(bytes).toString('latin1'), answer })}`
     checkOrder(id, edge.seenOf(id), answer, { leave: leaving, about })
-    if (!isDamaged) checkForetold(edge.seenOf(id), answer, { expected, leave: leaving, about })
+    if (!isDamaged) checkPrediction(edge.seenOf(id), answer, { expected, leave: leaving, about })
   }
   check()
   recent.push({ id, check })
@@ -201,7 +201,7 @@ function connectionId(): string {
   return createHash('sha256').update(String(connections++)).digest('hex').slice(0, 16)
 }
 
-function foretell(id: string, { messages }: Script): Expected {
+function predict(id: string, { messages }: Script): Expected {
   const all = messages.map(([kind, body], place) => kind(`/${id}/${place}`, body))
   const end = all.findIndex(({ leaves }) => leaves !== 'open')
   const looked = end === -1 ? all : all.slice(0, end + 1)
@@ -261,7 +261,7 @@ function checkOrder(
   ok(unanswered === undefined || isRefusedItself, `a request after the last response${about}`)
 }
 
-function checkForetold(
+function checkPrediction(
   seen: readonly string[],
   answer: string,
   { expected, leave: left, about }: { expected: Expected; leave: Leave; about: string },

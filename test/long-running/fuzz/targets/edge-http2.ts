@@ -6,8 +6,8 @@ import { dialHttp2 } from '../../../support/http2/http2-wire.ts'
 import type { Http2Wire } from '../../../support/http2/http2-wire.ts'
 import { http2Head, HTTP2_ATTEMPTS } from '../../../support/http2/refused-http2-requests.ts'
 import type { Http2Attempt } from '../../../support/http2/refused-http2-requests.ts'
-import { blows, cuts, pieces, struck } from '../damage.ts'
-import type { Blow } from '../damage.ts'
+import { mutations, cuts, pieces, applyMutations } from '../damage.ts'
+import type { Mutation } from '../damage.ts'
 import { EdgeWorld } from '../edge-world.ts'
 import { fuzzTarget } from '../fuzz-target.ts'
 
@@ -113,7 +113,7 @@ interface Script {
   /** The streams that the next frames belong to. */
   readonly turns: readonly number[]
   readonly waits: boolean
-  readonly damage: readonly Blow[]
+  readonly damage: readonly Mutation[]
   readonly cuts: readonly number[]
 }
 
@@ -122,7 +122,7 @@ const connection: fc.Arbitrary<Script> = fc.record({
   turns: fc.array(fc.nat(7), { maxLength: 30 }),
   waits: fc.oneof({ weight: 4, arbitrary: fc.constant(true) }, fc.constant(false)),
   // For damaged bytes, only the number of requests is checked.
-  damage: fc.oneof({ weight: 2, arbitrary: fc.constant<readonly Blow[]>([]) }, blows),
+  damage: fc.oneof({ weight: 2, arbitrary: fc.constant<readonly Mutation[]>([]) }, mutations),
   cuts,
 })
 
@@ -166,7 +166,7 @@ async function tryOne(edge: EdgeWorld, script: Script): Promise<void> {
   const exchanges = script.streams.map(([kind, body], i) => kind(2 * i + 1, `/${id}/${i}`, body))
   const whole = interleaved(exchanges, script.turns)
   const isDamaged = script.damage.length > 0
-  const bytes = isDamaged ? struck(whole, script.damage) : whole
+  const bytes = isDamaged ? applyMutations(whole, script.damage) : whole
   const silenceMs = isDamaged ? DAMAGED_SILENCE_MS : SILENCE_MS
   const client = await dialHttp2({ host: '127.0.0.1', port: edge.proxyPort }, silenceMs)
   for (const piece of pieces(bytes, script.cuts)) {

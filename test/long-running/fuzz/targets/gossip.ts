@@ -30,7 +30,7 @@ const changes = fc.array(fc.tuple(key, value, mostly(fc.constant(false), fc.cons
 })
 const section = fc.tuple(mention, changes, mostly(fc.constant(0), fc.nat(3)))
 
-interface Letter {
+interface MessageSpec {
   readonly kind: number
   readonly complete: boolean
   readonly advised: boolean
@@ -40,7 +40,7 @@ interface Letter {
   readonly nodeDeltas: readonly (typeof section extends fc.Arbitrary<infer Value> ? Value : never)[]
 }
 
-const letters: fc.Arbitrary<Letter> = fc.record({
+const messageSpecs: fc.Arbitrary<MessageSpec> = fc.record({
   kind: fc.nat(MESSAGE_KINDS.length - 1),
   complete: fc.boolean(),
   advised: fc.boolean(),
@@ -48,11 +48,11 @@ const letters: fc.Arbitrary<Letter> = fc.record({
   nodeDeltas: fc.array(section, { maxLength: 4 }),
 })
 
-function write(letter: Letter, echoedProof: number): Uint8Array {
-  const kind = MESSAGE_KINDS[letter.kind] as (typeof MESSAGE_KINDS)[number]
+function write(spec: MessageSpec, echoedProof: number): Uint8Array {
+  const kind = MESSAGE_KINDS[spec.kind] as (typeof MESSAGE_KINDS)[number]
   const writer = new MessageWriter({ kind, proof: 77, echoedProof }, 60_000)
-  for (const one of letter.digestEntries) writer.digestEntry(one)
-  for (const [owner, entries, from] of letter.nodeDeltas) {
+  for (const one of spec.digestEntries) writer.digestEntry(one)
+  for (const [owner, entries, from] of spec.nodeDeltas) {
     const state = new NodeState()
     state.upsert(ADDRESS_KEY, '10.0.0.3:1')
     for (const [name, text, isDeleted] of entries) {
@@ -65,12 +65,12 @@ function write(letter: Letter, echoedProof: number): Uint8Array {
       from,
     )
   }
-  if (letter.complete) writer.markComplete()
-  if (letter.advised) writer.recommendSync()
+  if (spec.complete) writer.markComplete()
+  if (spec.advised) writer.recommendSync()
   return writer.finish()
 }
 
-const framed = damaged(letters.map((letter) => write(letter, 1)))
+const framed = damaged(messageSpecs.map((spec) => write(spec, 1)))
 
 /** Any bytes decode to a message or undefined. A decoded message survives a round trip. */
 export const gossipCodec = fuzzTarget('gossip-codec', framed, (bytes) => {
@@ -85,7 +85,7 @@ export const gossipCodec = fuzzTarget('gossip-codec', framed, (bytes) => {
 })
 
 const step = fc.record({
-  letter: letters,
+  spec: messageSpecs,
   damage: mostly<Uint8Array | undefined>(fc.constant(undefined), framed),
   from: fc.constantFrom('10.0.0.1:1', '10.0.0.2:1'),
   isProven: fc.constantFrom(true, true, true, false),
@@ -103,7 +103,7 @@ export const gossipNode = fuzzTarget(
       world.nowMs += one.waitMs
       world.gossiper.tick(world.nowMs)
       const echo = one.isProven ? world.proofFor(one.from) : 1
-      const bytes = one.damage === undefined ? write(one.letter, echo) : withChecksum(one.damage)
+      const bytes = one.damage === undefined ? write(one.spec, echo) : withChecksum(one.damage)
       world.hear(one.from, bytes, { isStream: one.isStream })
     }
   },

@@ -8,7 +8,7 @@ import {
 import { HeaderEncoder } from '#core/http2/hpack/header-encoder.ts'
 import { CODE_BITS, CODES, EOS } from '#core/http2/hpack/huffman-code.ts'
 import { STATIC_TABLE } from '#core/http2/hpack/static-table.ts'
-import { blows, mostly, struck } from '../damage.ts'
+import { mutations, mostly, applyMutations } from '../damage.ts'
 import { fuzzTarget } from '../fuzz-target.ts'
 
 type Field = readonly [name: string, value: string]
@@ -57,7 +57,7 @@ const parts = fc.tuple(
 )
 const step = fc.record({
   block: parts.map((all) => Uint8Array.from(all.flat(2))),
-  damage: fc.oneof(fc.constant([]), blows),
+  damage: fc.oneof(fc.constant([]), mutations),
   limits: fc.record({
     listBytesMax: fc.oneof(fc.constant(65_536), fc.nat(1_000)),
     fieldsMax: fc.nat(30),
@@ -78,7 +78,7 @@ export const hpack = fuzzTarget(
     const nextHop = new NaiveDecoder(tableBytes)
     encoder.setTableBytesMax(tableBytes)
     for (const { block, damage, limits } of steps) {
-      const bytes = struck(block, damage)
+      const bytes = applyMutations(block, damage)
       const decoded = decoder.decode(bytes, limits)
       const isBroken = decoded.kind === 'broken'
       deepStrictEqual(isBroken ? BROKEN : decoded, naive.decode(bytes, limits))

@@ -12,7 +12,7 @@ import {
   ScriptedClient,
   ScriptedServer,
 } from '../../../support/http2/http2-script.ts'
-import { blows, cuts, mostly, pieces, struck } from '../damage.ts'
+import { mutations, cuts, mostly, pieces, applyMutations } from '../damage.ts'
 import { fuzzTarget } from '../fuzz-target.ts'
 
 const LIMITS = {
@@ -173,9 +173,9 @@ class Program implements ServerConnectionOwner {
 /** A hostile peer: no exceptions, all limits hold, and the pieces make no difference. */
 export const http2 = fuzzTarget(
   'http2',
-  fc.tuple(fc.array(step, { maxLength: 40, size: 'max' }), blows, cuts, fc.boolean(), fc.nat()),
-  ([steps, hits, sizes, isServer, seed]) => {
-    const bytes = struck(conversation(steps, isServer), hits)
+  fc.tuple(fc.array(step, { maxLength: 40, size: 'max' }), mutations, cuts, fc.boolean(), fc.nat()),
+  ([steps, damage, sizes, isServer, seed]) => {
+    const bytes = applyMutations(conversation(steps, isServer), damage)
     const program = new Program(isServer, seed)
     let nowMs = 0
     for (const piece of pieces(bytes, sizes)) {

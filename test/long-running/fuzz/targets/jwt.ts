@@ -10,7 +10,7 @@ import type { Verdict } from '#io/auth/tokens/jwt-verifier.ts'
 import { StaticKeys } from '#io/auth/keys/key-sources.ts'
 import { parseEcdsaKey, createHmacKey, parseRsaKey } from '#io/auth/keys/verification-key.ts'
 import { RecordingLogger } from '../../../support/piko/recording-logger.ts'
-import { blows, mostly, struck } from '../damage.ts'
+import { mutations, mostly, applyMutations } from '../damage.ts'
 import { fuzzTarget } from '../fuzz-target.ts'
 
 const NOW_S = 1_700_000_000
@@ -82,9 +82,9 @@ const inputs = fc.record({
     fc.constant(undefined),
     fc.constantFrom(...(Object.keys(SIGNERS) as (keyof typeof SIGNERS)[])),
   ),
-  headerBlows: fc.oneof({ weight: 3, arbitrary: fc.constant([]) }, blows),
-  claimsBlows: fc.oneof({ weight: 3, arbitrary: fc.constant([]) }, blows),
-  tokenBlows: fc.oneof({ weight: 3, arbitrary: fc.constant([]) }, blows),
+  headerMutations: fc.oneof({ weight: 3, arbitrary: fc.constant([]) }, mutations),
+  claimsMutations: fc.oneof({ weight: 3, arbitrary: fc.constant([]) }, mutations),
+  tokenMutations: fc.oneof({ weight: 3, arbitrary: fc.constant([]) }, mutations),
   requireEndpoints: fc.boolean(),
 })
 
@@ -120,13 +120,17 @@ export const jwt = fuzzTarget('jwt', inputs, async (input) => {
 })
 
 function tokenOf(input: typeof inputs extends fc.Arbitrary<infer Input> ? Input : never): string {
-  const head = encode(struck(Buffer.from(JSON.stringify(input.header)), input.headerBlows))
-  const body = encode(struck(Buffer.from(JSON.stringify(input.claims)), input.claimsBlows))
+  const head = encode(
+    applyMutations(Buffer.from(JSON.stringify(input.header)), input.headerMutations),
+  )
+  const body = encode(
+    applyMutations(Buffer.from(JSON.stringify(input.claims)), input.claimsMutations),
+  )
   const named = String(input.header.alg)
   const who = input.signer ?? (Object.hasOwn(SIGNERS, named) ? (named as Alg) : 'foreign')
   const signature = encode(SIGNERS[who](`${head}.${body}`))
   const token = Buffer.from(`${head}.${body}.${signature}`)
-  return Buffer.from(struck(token, input.tokenBlows)).toString('latin1')
+  return Buffer.from(applyMutations(token, input.tokenMutations)).toString('latin1')
 }
 
 interface Reading {

@@ -30,7 +30,7 @@ export function copiesFollowTheirOwners(world: World): Checker {
     }
     const history = histories.of(peer.id, peer.generation)
     if (history === undefined) world.fail(name, `${where} is of an incarnation that never existed`)
-    const problem = compare(peer, history) ?? revival(peer, before)
+    const problem = compare(peer, history) ?? findResurrectedKey(peer, before)
     if (problem !== undefined) world.fail(name, `${where} ${problem}`)
     seen.set(peer, snapshot(peer))
   }
@@ -76,7 +76,7 @@ function compare({ state }: Peer, history: History): string | undefined {
 }
 
 /** Detects a deleted key that returned, and a key that returned to an earlier change. */
-function revival({ state }: Peer, before: Seen | undefined): string | undefined {
+function findResurrectedKey({ state }: Peer, before: Seen | undefined): string | undefined {
   for (const entry of state.entries()) {
     const earlier = before?.keys.get(entry.key)
     if (earlier !== undefined && entry.version < earlier)

@@ -2,7 +2,7 @@ import type { Checker } from '../checker.ts'
 import type { World } from '../world.ts'
 
 /** Addresses that belong to no node. Attackers use them. */
-export const STRANGER_PREFIX = '192.0.2.'
+export const UNKNOWN_PEER_PREFIX = '192.0.2.'
 
 /**
  * No packet exceeds the maximum size including its sealing, and an unproven address gets at most as
@@ -25,10 +25,10 @@ export function packetsKeepTheirBudget(world: World): Checker {
     sent(from, to, bytes) {
       const sealed = bytes.length + packetOverheadBytes
       if (sealed > packetBytesMax) world.fail(name, `${from} sent ${sealed} bytes`)
-      if (to.startsWith(STRANGER_PREFIX)) charge(`${to} at ${from}`, -bytes.length)
+      if (to.startsWith(UNKNOWN_PEER_PREFIX)) charge(`${to} at ${from}`, -bytes.length)
     },
     delivered(from, to, bytes) {
-      if (from.startsWith(STRANGER_PREFIX)) charge(`${from} at ${to}`, bytes.length)
+      if (from.startsWith(UNKNOWN_PEER_PREFIX)) charge(`${from} at ${to}`, bytes.length)
     },
   }
 }

@@ -1,5 +1,5 @@
 import { checkHistories } from '../../linearizability/porcupine.ts'
-import { Sometimes } from '../sometimes.ts'
+import { StateCoverage } from '../state-coverage.ts'
 import { Clients } from './clients.ts'
 import { Cluster } from './cluster.ts'
 import { FAULT_NAMES, FAULTS, type FaultName } from './faults.ts'
@@ -36,7 +36,7 @@ interface RunOptions {
 
 /** Simulates one history for each seed, and checks it with Porcupine. */
 export async function checkSeeds(seeds: readonly number[], options: RunOptions = {}) {
-  const counts = new Sometimes([...EXPECTED_EVENTS, ...(options.faults ?? FAULT_NAMES)])
+  const counts = new StateCoverage([...EXPECTED_EVENTS, ...(options.faults ?? FAULT_NAMES)])
   const failures: string[] = []
   for (let first = 0; first < seeds.length; first += HISTORIES_PER_CHECK) {
     const runs = []

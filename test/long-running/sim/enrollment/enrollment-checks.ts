@@ -63,8 +63,8 @@ export class EnrollmentChecks implements AgentWatch {
     if (this.acknowledged.get(id) !== 'cleared') this.acknowledged.set(id, how)
   }
 
-  /** What a node of the healed cluster has wrong. */
-  amissAt({ id: nodeId, agentIndex }: EnrollingNode): string | undefined {
+  /** Describes what is wrong in a node's state after the cluster has healed, if anything. */
+  findInconsistency({ id: nodeId, agentIndex }: EnrollingNode): string | undefined {
     for (const [id, { key, agent: original }] of this.seen) {
       const agent = agentIndex.get(key)
       const held = agent?.enrolledAtMs === original.enrolledAtMs ? agent : undefined

@@ -87,7 +87,7 @@ export class EnrollmentRun {
 
   async heal(): Promise<void> {
     const { sim, sites } = this
-    this.mend()
+    this.clearFaults()
     if (this.jumping) this.jump(this.jumping, 0)
     for (const { disk } of sites) disk?.setFull(false, sim.world.nowMs)
     await this.until(() => {
@@ -95,14 +95,16 @@ export class EnrollmentRun {
       return this.unsettled()
     })
     for (const node of this.running) {
-      const outcome = await this.enrollPatiently(node, `last-${node.id}`)
+      const outcome = await this.enrollWithRetries(node, `last-${node.id}`)
       const isExcused = (await this.finish(node.records.getClusterTime())).status === 'far-off'
       sim.check(
         outcome === 'enrolled' || isExcused,
         `after healing, ${node.id} responds ${outcome}`,
       )
     }
-    await this.until(() => this.running.map((node) => this.checks.amissAt(node)).find(Boolean))
+    await this.until(() =>
+      this.running.map((node) => this.checks.findInconsistency(node)).find(Boolean),
+    )
   }
 
   /** With `isNew` the process has a new id and address, even where ids are fixed. */
@@ -140,7 +142,7 @@ export class EnrollmentRun {
     this.cut(others, side)
   }
 
-  mend(): void {
+  clearFaults(): void {
     this.cuts = []
     this.sim.healNetwork()
   }
@@ -158,8 +160,8 @@ export class EnrollmentRun {
     return node.enroll({ name, publicKey: `key-${++this.count}`, joinKeyHash, address: '' })
   }
 
-  /** One key pair asks again for some seconds, as an agent does. */
-  async enrollPatiently(node: EnrollingNode, name: string): Promise<string> {
+  /** Retries an enrollment with the same key pair for some seconds, as an agent does. */
+  async enrollWithRetries(node: EnrollingNode, name: string): Promise<string> {
     const applicant = { name, publicKey: name, joinKeyHash: this.joinKeys[0], address: '' }
     for (let tries = 1; ; tries++) {
       const outcome = await this.finish(node.enroll(applicant))
@@ -232,7 +234,7 @@ export class EnrollmentRun {
       return void (node.state === 'serving' && this.mayEnd(site) && this.stop(node))
     if (chance < 0.85) return this.loseDisk(site)
     if (chance < 0.86) return disk?.setFull(!disk.isFull, sim.world.nowMs)
-    if (chance < 0.92) return this.mend()
+    if (chance < 0.92) return this.clearFaults()
     const side = this.sites.filter((other) => other === site || sim.random() < 0.25)
     const others = this.sites.filter((other) => !side.includes(other) && sim.random() < 0.8)
     if (chance < 0.97) this.isolate(side)

@@ -178,7 +178,7 @@ class AbsenceRun {
 
   private async switchOff(days: number): Promise<void> {
     for (const machine of this.machines) await this.end(machine)
-    this.sim.leap(days * DAY_MS)
+    this.sim.skipTime(days * DAY_MS)
     await this.settle()
     // It is a cluster again once it has run for an hour.
     await this.live(0.3)
@@ -187,7 +187,7 @@ class AbsenceRun {
   private async live(days: number): Promise<void> {
     const { sim } = this
     for (let livedMs = 0; livedMs < days * DAY_MS; livedMs += SKIP_MS) {
-      sim.leap(SKIP_MS)
+      sim.skipTime(SKIP_MS)
       await sim.run(CALL_MS)
     }
     await sim.run(6_000)

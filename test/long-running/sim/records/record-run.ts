@@ -150,7 +150,7 @@ export class RecordRun implements NodeWatch {
     if (chance < 0.02) return void (node.state === 'serving' && this.writeAndStop(node))
     if (chance < 0.38) return void (takesWrites(node) && this.records.write(node))
     if (chance < 0.58) return void (node.state === 'serving' && this.events.emit(node))
-    if (chance < 0.61) return void (node.state === 'serving' && this.lastWords(node))
+    if (chance < 0.61) return void (node.state === 'serving' && this.crashDuringEmit(node))
     if (chance < 0.65) return this.events.changeReceiver()
     if (chance < 0.71) return this.kill(node)
     if (chance < 0.77) return void (node.state === 'serving' && this.stop(node))
@@ -175,8 +175,8 @@ export class RecordRun implements NodeWatch {
     }
   }
 
-  /** The node is killed when only some of the others have its last event. */
-  private async lastWords(node: SimNode): Promise<void> {
+  /** Kills the node when only some of its peers have received its last event. */
+  private async crashDuringEmit(node: SimNode): Promise<void> {
     this.events.emit(node)
     await node.timers.wait(10 * this.sim.random())
     if (!this.isHealing) this.kill(node)

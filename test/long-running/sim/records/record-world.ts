@@ -37,7 +37,7 @@ export class RecordWorld {
   isPartitioned = false
   /** Time that has passed for dates and for records, and that gossip was spared. */
   skippedMs = 0
-  /** What waits for the next leap. */
+  /** What waits for the next `skipTime`. */
   private readonly sleepers = new Set<() => void>()
   /** Whether a promise may have been resolved whose code has not run yet. */
   private isDue = false
@@ -69,7 +69,7 @@ export class RecordWorld {
   }
 
   /** Lets time pass at once for dates and for those with `skippingTimers`. */
-  leap(durationMs: number): void {
+  skipTime(durationMs: number): void {
     this.skippedMs += durationMs
     for (const wake of this.sleepers) wake()
   }

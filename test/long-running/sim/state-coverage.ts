@@ -1,8 +1,8 @@
 /**
- * Counts how often rare states were reached. A campaign fails if one was never reached, because it
- * then proves little.
+ * Counts how often each rare state was reached, so that a test can fail if its seeds never covered
+ * one of them.
  */
-export class Sometimes {
+export class StateCoverage {
   private readonly counts = new Map<string, number>()
 
   constructor(states: readonly string[]) {
@@ -13,7 +13,7 @@ export class Sometimes {
     this.counts.set(state, (this.counts.get(state) ?? 0) + times)
   }
 
-  add(other: Sometimes): void {
+  add(other: StateCoverage): void {
     for (const [state, count] of other.counts) this.reached(state, count)
   }
 

@@ -3,11 +3,11 @@ import { runBatch } from './fuzz-batch.ts'
 import type { FuzzTarget } from './fuzz-target.ts'
 import { TARGETS } from './targets.ts'
 
-/** The program that runs one target: `turn.ts <target> <seed> <milliseconds>`. */
-export const TURN_PROGRAM = fileURLToPath(import.meta.url)
+/** The program that runs one target: `fuzz-worker.ts <target> <seed> <milliseconds>`. */
+export const WORKER_PROGRAM = fileURLToPath(import.meta.url)
 
 /** The message that the program sends to its parent process. */
-export interface TurnProgress {
+export interface WorkerProgress {
   /** The seed of the current batch. */
   readonly seed: number
   readonly inputs: number
@@ -18,9 +18,9 @@ const BATCH = 500
 const RSS_BYTES_MAX = 600 * 1024 * 1024
 
 /** Runs one target until the time is up. Each batch has its own seed. */
-async function main([name, firstSeed, turnMs]: readonly string[]): Promise<void> {
+async function main([name, firstSeed, sliceMs]: readonly string[]): Promise<void> {
   const target = TARGETS.find((candidate) => candidate.name === name) as FuzzTarget
-  const endMs = performance.now() + Number(turnMs)
+  const endMs = performance.now() + Number(sliceMs)
   let seed = Number(firstSeed)
   let inputs = 0
   while (performance.now() < endMs) {
@@ -42,8 +42,8 @@ async function main([name, firstSeed, turnMs]: readonly string[]): Promise<void>
   await target.dispose?.()
 }
 
-function send(progress: TurnProgress): void {
+function send(progress: WorkerProgress): void {
   process.send?.(progress)
 }
 
-if (process.argv[1] === TURN_PROGRAM) await main(process.argv.slice(2))
+if (process.argv[1] === WORKER_PROGRAM) await main(process.argv.slice(2))

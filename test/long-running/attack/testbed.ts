@@ -20,12 +20,12 @@ interface LimitList {
 }
 
 /** The nodes and agents of one way. No address but the trusted proxy's is exempt from bans. */
-export class Stage {
+export class Testbed {
   readonly services: Services
-  /** The median of quiet clients without a noisy party, by what they ask for. */
+  /** Caches the baseline median latency of quiet clients, keyed by their options. */
   readonly quietMs = new Map<string, number>()
   private readonly cluster: ProcessCluster
-  private readonly harm = new Set<string>()
+  private readonly tunnelFailures = new Set<string>()
 
   private constructor(services: Services, way: Way, program?: string) {
     this.services = services
@@ -53,11 +53,11 @@ export class Stage {
   }
 
   /** `program` is `piko`; the bundle of this checkout by default. */
-  static async start(services: Services, way: Way, program?: string): Promise<Stage> {
-    const stage = new Stage(services, way, program)
-    await stage.startNodes(way)
-    await stage.startAgents()
-    return stage
+  static async start(services: Services, way: Way, program?: string): Promise<Testbed> {
+    const testbed = new Testbed(services, way, program)
+    await testbed.startNodes(way)
+    await testbed.startAgents()
+    return testbed
   }
 
   /** The processes of the nodes, with their workers. */
@@ -65,16 +65,16 @@ export class Stage {
     return withDescendants(this.cluster.nodes.flatMap((node) => node.process?.pid ?? []))
   }
 
-  /** The lost tunnels and ended processes so far, and the bans of others than noisy parties. */
-  async harmDone(): Promise<string[]> {
+  /** Lists the lost tunnels and exited processes so far, and bans of anyone but an attacker. */
+  async collectFailures(): Promise<string[]> {
     const response = await this.api('limits').catch(() => undefined)
-    const harm = [...this.harm, ...this.cluster.failures]
-    if (response?.ok !== true) return [...harm, 'the node does not list its bans']
+    const failures = [...this.tunnelFailures, ...this.cluster.failures]
+    if (response?.ok !== true) return [...failures, 'the node does not list its bans']
     const { nodes } = (await response.json()) as LimitList
     const banned = new Set(nodes.flatMap(({ bans }) => bans.map(({ address }) => address)))
-    const parties = Object.entries({ ...ADDRESSES, node: '127.0.0.1' })
-    const bans = parties.filter(([, address]) => banned.has(address))
-    return [...harm, ...bans.map(([party]) => `${party} is banned`)]
+    const protectedAddresses = Object.entries({ ...ADDRESSES, node: '127.0.0.1' })
+    const bans = protectedAddresses.filter(([, address]) => banned.has(address))
+    return [...failures, ...bans.map(([name]) => `${name} is banned`)]
   }
 
   async stop(): Promise<void> {
@@ -103,7 +103,7 @@ export class Stage {
     await Promise.all([
       this.startAgent('agent', [...named, http1, https('guarded', ports.go)]),
       this.startAgent('otherAgent', [https('other', ports.go)]),
-      names.obstacle === undefined ? this.startNetwork() : undefined,
+      names.unavailableReason === undefined ? this.startNetwork() : undefined,
     ])
   }
 
@@ -132,9 +132,10 @@ export class Stage {
     const agent = this.cluster.spawnAgent(name, { listeners, connect }, { prefix })
     await agent.waitForMessage('connected', listeners.length)
     agent.onLine(({ fields: { msg, reason } }) => {
-      if (msg === 'disconnected') this.harm.add(`${name} lost a tunnel: ${String(reason)}`)
+      if (msg === 'disconnected')
+        this.tunnelFailures.add(`${name} lost a tunnel: ${String(reason)}`)
       // A tunnel that ended in an orderly way shows only by its successor.
-      if (msg === 'connected') this.harm.add(`${name} connected again`)
+      if (msg === 'connected') this.tunnelFailures.add(`${name} connected again`)
     })
   }
 

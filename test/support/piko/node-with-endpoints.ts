@@ -11,8 +11,8 @@ import { LogWatch } from './log-watch.ts'
  * Adds a gossip-only node that advertises this many endpoints: `device-0`, `device-1`, …. Closed
  * after the test.
  */
-export async function startCrowdedNode(peer: HostPort, endpoints: number): Promise<void> {
-  const argv = ['--cluster.node-id', 'crowd', '--cluster.join', formatHostPort(peer)]
+export async function startNodeWithEndpoints(peer: HostPort, endpoints: number): Promise<void> {
+  const argv = ['--cluster.node-id', 'large', '--cluster.join', formatHostPort(peer)]
   const { gossipPort, membership } = new PrimaryComponents(
     loadConfig(serverConfig, { argv }),
     new LogWatch(),

@@ -1,7 +1,7 @@
 import type { LogLine } from '#cli/test-cluster/log-line.ts'
 
 /** Which endpoints have tunnels to which nodes, according to the logs of the nodes. */
-export class TunnelCensus {
+export class TunnelTracker {
   /** The number of tunnels of each endpoint, by node. */
   private readonly nodes = new Map<string, Map<string, number>>()
   private readonly killed = new Set<string>()
@@ -12,7 +12,7 @@ export class TunnelCensus {
     return [...this.losses.values()].reduce((sum, count) => sum + count, 0)
   }
 
-  heard(node: string, { fields }: LogLine): void {
+  onLogLine(node: string, { fields }: LogLine): void {
     const change = { 'upstream connected': 1, 'upstream disconnected': -1 }[String(fields['msg'])]
     if (change === undefined || this.killed.has(node)) return
     const tunnels = this.nodes.get(node) ?? new Map<string, number>()

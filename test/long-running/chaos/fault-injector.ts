@@ -4,42 +4,42 @@ import { randomBelow } from '#std/prng.ts'
 import type { Random } from '#std/prng.ts'
 
 /** How a connection fails: an orderly end, a reset, or the end of one direction only. */
-const DEATHS = ['fin', 'rst', 'half'] as const
-type Death = (typeof DEATHS)[number]
+const CLOSE_MODES = ['fin', 'rst', 'half'] as const
+type CloseMode = (typeof CLOSE_MODES)[number]
 
 /**
  * The number of bytes before the failure: within a request head; within small bodies and between
  * frames; within large bodies and frames.
  */
-const REACHES = [200, 4_000, 300_000] as const
+const MAX_OFFSETS = [200, 4_000, 300_000] as const
 
-export interface SaboteurOptions {
+export interface FaultInjectorOptions {
   /** The target port. */
   readonly port: number
   readonly random: Random
-  /** The share of connections that fail. */
+  /** The fraction of connections that fail. */
   readonly rate: number
   /** Multiplies the number of bytes before a failure, for connections that carry many requests. */
-  readonly patience: number
+  readonly offsetScale: number
 }
 
-/** A TCP proxy that forwards all bytes until it breaks the connection at a random one. */
-export class Saboteur {
+/** A TCP proxy that breaks connections at a random byte offset. */
+export class FaultInjector {
   /** The number of broken connections. */
   kills = 0
-  private readonly options: SaboteurOptions
+  private readonly options: FaultInjectorOptions
   private readonly server: Server
   private active = true
 
-  private constructor(options: SaboteurOptions) {
+  private constructor(options: FaultInjectorOptions) {
     this.options = options
-    this.server = createServer({ allowHalfOpen: true }, (socket) => this.carry(socket))
+    this.server = createServer({ allowHalfOpen: true }, (socket) => this.forward(socket))
   }
 
-  static async start(options: SaboteurOptions): Promise<Saboteur> {
-    const saboteur = new Saboteur(options)
-    await new Promise<void>((resolve) => saboteur.server.listen(0, '127.0.0.1', resolve))
-    return saboteur
+  static async start(options: FaultInjectorOptions): Promise<FaultInjector> {
+    const injector = new FaultInjector(options)
+    await new Promise<void>((resolve) => injector.server.listen(0, '127.0.0.1', resolve))
+    return injector
   }
 
   get port(): number {
@@ -47,7 +47,7 @@ export class Saboteur {
   }
 
   /** Breaks no further connections. */
-  relent(): void {
+  disable(): void {
     this.active = false
   }
 
@@ -55,22 +55,22 @@ export class Saboteur {
     this.server.close()
   }
 
-  private carry(near: Socket): void {
-    const far = connect({ port: this.options.port, host: '127.0.0.1', allowHalfOpen: true })
-    const fate = this.drawFate()
+  private forward(client: Socket): void {
+    const target = connect({ port: this.options.port, host: '127.0.0.1', allowHalfOpen: true })
+    const fault = this.drawFault()
     let passed = 0
     for (const [from, to] of [
-      [near, far],
-      [far, near],
+      [client, target],
+      [target, client],
     ] as const) {
       from.setNoDelay(true)
       from.on('data', (chunk: Buffer) => {
         passed += chunk.length
-        const excess = fate === undefined || !this.active ? 0 : passed - fate.afterBytes
+        const excess = fault === undefined || !this.active ? 0 : passed - fault.afterBytes
         // The failure may be in the middle of a chunk.
         const kept = excess > 0 ? chunk.subarray(0, Math.max(0, chunk.length - excess)) : chunk
         if (!to.write(kept)) from.pause()
-        if (excess > 0 && fate !== undefined) this.kill(from, to, fate.death)
+        if (excess > 0 && fault !== undefined) this.kill(from, to, fault.closeMode)
       })
       to.on('drain', () => from.resume())
       from.on('end', () => to.end())
@@ -79,20 +79,20 @@ export class Saboteur {
     }
   }
 
-  private drawFate(): { afterBytes: number; death: Death } | undefined {
-    const { random, rate, patience } = this.options
+  private drawFault(): { afterBytes: number; closeMode: CloseMode } | undefined {
+    const { random, rate, offsetScale } = this.options
     if (random() >= rate) return undefined
-    const reach = REACHES[randomBelow(random, REACHES.length)] as number
-    const death = DEATHS[randomBelow(random, DEATHS.length)] as Death
-    return { afterBytes: randomBelow(random, reach * patience), death }
+    const maxOffset = MAX_OFFSETS[randomBelow(random, MAX_OFFSETS.length)] as number
+    const closeMode = CLOSE_MODES[randomBelow(random, CLOSE_MODES.length)] as CloseMode
+    return { afterBytes: randomBelow(random, maxOffset * offsetScale), closeMode }
   }
 
-  private kill(from: Socket, to: Socket, death: Death): void {
+  private kill(from: Socket, to: Socket, closeMode: CloseMode): void {
     this.kills += 1
-    if (death === 'rst') {
+    if (closeMode === 'rst') {
       from.resetAndDestroy()
       to.resetAndDestroy()
-    } else if (death === 'fin') {
+    } else if (closeMode === 'fin') {
       from.destroySoon()
       to.destroySoon()
     } else {

@@ -7,40 +7,40 @@ import { Client } from './client.ts'
 import type { ClientOptions } from './client.ts'
 import type { Ports } from './layout.ts'
 
-/** How often each thing has happened. */
+/** Event counts, by event name. */
 export type Tally = Readonly<Record<string, number>>
 
-/** What a noisy party is told. `port` is where its requests go. */
-export interface Orders extends ClientOptions {
+/** The attacker's configuration. Its requests go to `port`. */
+export interface AttackerConfig extends ClientOptions {
   readonly row: string
   readonly ports: Ports
 }
 
-/** The noisy party of one cell, in a process of its own. Its connections end with the process. */
-export class Party {
-  readonly orders: Orders
+/** Generates the load of one cell, in a child process. Its connections close when it exits. */
+export class Attacker {
+  readonly config: AttackerConfig
   readonly client: Client
   readonly ticker = new Ticker()
   readonly tally: Record<string, number> = {}
   private readonly failures: string[] = []
   private readonly lastSteps: (() => Promise<void>)[] = []
 
-  constructor(orders: Orders) {
-    this.orders = orders
-    this.client = new Client(orders)
+  constructor(config: AttackerConfig) {
+    this.config = config
+    this.client = new Client(config)
   }
 
-  /** Notes something that the row's proof can ask for. */
+  /** Counts an event that the row's `minCounts` can require. */
   count(what: string): void {
     this.tally[what] = (this.tally[what] ?? 0) + 1
   }
 
-  /** Makes the cell a miss. */
+  /** Records an error that fails the cell. */
   readonly fail = ({ message }: Error): void => {
-    this.failures.push(`the noisy party's own request: ${message}`)
+    this.failures.push(`the attacker's own request: ${message}`)
   }
 
-  /** Repeats an action, so many at once, each with a pause after it. Its failures are expected. */
+  /** Runs `atOnce` concurrent loops of an action and a pause. Errors are expected and ignored. */
   repeat({ atOnce = 1, pauseMs = 0 }, action: () => Promise<unknown>): void {
     const loop = async (): Promise<void> => {
       await action().catch(() => {})
@@ -54,15 +54,15 @@ export class Party {
     this.lastSteps.push(step)
   }
 
-  /** Opens a connection of HTTP/2. */
+  /** Opens an HTTP/2 connection. */
   http2(settings: Settings = {}): ClientHttp2Session {
-    const { port, address, endpoint } = this.orders
+    const { port, address, endpoint } = this.config
     const dial = (): Socket => createConnection({ host: '127.0.0.1', port, localAddress: address })
     const options = { settings, createConnection: dial }
     return connect(`http://${endpoint}.piko.test`, options).on('error', () => {})
   }
 
-  /** Runs the last steps. Returns the failures of requests that have a right to succeed. */
+  /** Runs the `atEnd` steps. Returns the failures of requests that should have succeeded. */
   async end(): Promise<readonly string[]> {
     await Promise.all(this.lastSteps.map(async (step) => step().catch(this.fail)))
     return this.failures

@@ -44,7 +44,7 @@ export async function expectEcho(client): Promise<void> {
  * Starts the tenant `acme`, which trusts both keys, and its agent on the first node. Clients reach
  * the last node through `clientLink`.
  */
-export async function startTenantScene({ nodeCount = 1, limits = {}, flags = [] } = {}) {
+export async function startTenantFixture({ nodeCount = 1, limits = {}, flags = [] } = {}) {
   const nodeFlags = [LONG_OUTAGE, `--proxy.auth.ecdsa-public-key=${PORT_KEY.verifier}`, ...flags]
   const nodes =
     nodeCount === 1

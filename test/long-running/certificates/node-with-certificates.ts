@@ -14,28 +14,28 @@ const LIFETIME_MS = 2 * 86_400_000
 
 const nameOf = (index: number): string => `e${index}.example.com`
 
-/** A node whose `state_dir` has automatic certificates, and whose authority hangs up. */
-export class StockedNode {
+/** A node with ACME certificates preloaded in `state_dir`. Its CA closes every connection. */
+export class NodeWithCertificates {
   private readonly folder: string
-  private readonly authority: TestCa
+  private readonly ca: TestCa
   private readonly count: number
   private readonly trust: SecureContext
-  private readonly silent = createServer((socket) => socket.destroy())
+  private readonly brokenAcme = createServer((socket) => socket.destroy())
   private child: ChildProcess | undefined
   private ports: Record<string, number> = {}
   private handshakes = 0
 
-  constructor(folder: string, authority: TestCa, count: number) {
+  constructor(folder: string, ca: TestCa, count: number) {
     this.folder = folder
-    this.authority = authority
+    this.ca = ca
     this.count = count
-    this.trust = createSecureContext({ ca: authority.pem })
+    this.trust = createSecureContext({ ca: ca.pem })
   }
 
   async start(): Promise<void> {
-    await once(this.silent.listen(0, '127.0.0.1'), 'listening')
-    const directory = `https://127.0.0.1:${(this.silent.address() as AddressInfo).port}/dir`
-    this.stock(directory)
+    await once(this.brokenAcme.listen(0, '127.0.0.1'), 'listening')
+    const directory = `https://127.0.0.1:${(this.brokenAcme.address() as AddressInfo).port}/dir`
+    this.writeCertificates(directory)
     const flags = [
       ...['proxy', 'upstream', 'admin', 'cluster.gossip'].map((p) => `${p}.bind-addr=127.0.0.1:0`),
       'proxy.tls.acme',
@@ -59,16 +59,16 @@ export class StockedNode {
   }
 
   async stop(): Promise<void> {
-    this.silent.close()
+    this.brokenAcme.close()
     if (this.child?.kill('SIGKILL') === true) await once(this.child, 'close')
   }
 
-  /** The node's CPU time for each of so many full handshakes, which take the names in turn. */
+  /** The node's mean CPU time over `count` full handshakes, which cycle through the hostnames. */
   async costUs(count: number): Promise<number> {
     const before = await this.metric('process_cpu_seconds_total')
     const end = this.handshakes + count
     const client = async (): Promise<void> => {
-      while (this.handshakes < end) await this.shake(nameOf(this.handshakes++ % this.count))
+      while (this.handshakes < end) await this.handshake(nameOf(this.handshakes++ % this.count))
     }
     await Promise.all(Array.from({ length: CLIENTS }, client))
     return (((await this.metric('process_cpu_seconds_total')) - before) * 1e6) / count
@@ -78,7 +78,7 @@ export class StockedNode {
     return Math.round((await this.metric('process_resident_memory_bytes')) / 2 ** 20)
   }
 
-  private async shake(servername: string): Promise<void> {
+  private async handshake(servername: string): Promise<void> {
     const port = this.ports['proxy-port'] as number
     const socket = connect({ host: '127.0.0.1', port, servername, secureContext: this.trust })
     await once(socket, 'secureConnect')
@@ -90,13 +90,13 @@ export class StockedNode {
     return Number(new RegExp(`^${name} (.+)$`, 'm').exec(await response.text())?.[1])
   }
 
-  private stock(directory: string): void {
+  private writeCertificates(directory: string): void {
     const nowMs = Date.now()
     const times = { notBeforeMs: nowMs, notAfterMs: nowMs + LIFETIME_MS }
     const records = Array.from({ length: this.count }, (_, index) => {
       const name = nameOf(index)
-      const { cert, key } = readCertificate(this.authority.issue({ names: [`DNS:${name}`] }))
-      const value = { chain: cert + this.authority.pem, key, directory, ...times }
+      const { cert, key } = readCertificate(this.ca.issue({ names: [`DNS:${name}`] }))
+      const value = { chain: cert + this.ca.pem, key, directory, ...times }
       return { kind: CERTIFICATE_RECORD.name, key: name, counter: nowMs, nodeId: 'n1', value }
     })
     mkdirSync(this.folder, { mode: 0o700 })

@@ -65,10 +65,10 @@ export async function idle({ owner, other }: Site): Promise<void> {
 }
 
 /** The fixture of one run of a case: the site, and a client for the run's protocol and route. */
-export type Scene = Awaited<ReturnType<typeof startScene>>
-export type SceneClient = ReturnType<typeof sceneClient>
+export type Fixture = Awaited<ReturnType<typeof startFixture>>
+export type FixtureClient = ReturnType<typeof fixtureClient>
 
-export async function startScene(
+export async function startFixture(
   site: Site,
   protocol: Protocol,
   place: Place,
@@ -80,9 +80,9 @@ export async function startScene(
   let endpointId = place === 'SDK listener' ? SDK_ENDPOINT : ENDPOINT
 
   /** Connects another client. */
-  const connect = async (to = node, speaking = protocol): Promise<SceneClient> => {
+  const connect = async (to = node, speaking = protocol): Promise<FixtureClient> => {
     const client = await connectClient(speaking, to.addresses.proxy)
-    const connected = sceneClient(client, service, () => endpointId)
+    const connected = fixtureClient(client, service, () => endpointId)
     onTestFinished(connected.kill)
     return connected
   }
@@ -109,7 +109,7 @@ export async function startScene(
   return { ...site, ...(await connect()), protocol, place, node, connect, serve }
 }
 
-function sceneClient(client: ExchangeClient, service: RawService, endpointId: () => string) {
+function fixtureClient(client: ExchangeClient, service: RawService, endpointId: () => string) {
   /** Sends the head of a request. */
   const send = (method: string, fields: SentHeaders = {}, path = '/') => {
     const headers = { host: 'a.example', 'x-piko-endpoint': endpointId(), ...fields }

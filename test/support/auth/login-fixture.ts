@@ -31,7 +31,7 @@ export interface NodeOptions {
  * forward to `nodes`. Their hosts end in `.piko.localhost`, which browsers treat as secure and
  * same-site.
  */
-export class LoginScene {
+export class LoginFixture {
   nodes: ClusterMember[] = []
   provider: OpenIdProvider
   service: HttpService
@@ -41,25 +41,25 @@ export class LoginScene {
   readonly scripts = new Map<string, string>()
   private started = 0
 
-  static async start(providerConfiguration = {}): Promise<LoginScene> {
-    return LoginScene.with(await OpenIdProvider.start(providerConfiguration))
+  static async start(providerConfiguration = {}): Promise<LoginFixture> {
+    return LoginFixture.with(await OpenIdProvider.start(providerConfiguration))
   }
 
-  /** With an `OpenIdProvider` or an `ImitatedProvider`. */
-  static async with(provider): Promise<LoginScene> {
-    const scene = new LoginScene()
-    scene.provider = provider
-    scene.proxy = await startBalancer(() => scene.nodes.map(({ addresses }) => addresses.proxy))
-    scene.admin = await startBalancer(() => scene.nodes.map(({ addresses }) => addresses.admin))
-    scene.service = await startService(scene.scripts)
-    await scene.provider.addClient({
+  /** With an `OpenIdProvider` or a `FakeProvider`. */
+  static async with(provider): Promise<LoginFixture> {
+    const fixture = new LoginFixture()
+    fixture.provider = provider
+    fixture.proxy = await startBalancer(() => fixture.nodes.map(({ addresses }) => addresses.proxy))
+    fixture.admin = await startBalancer(() => fixture.nodes.map(({ addresses }) => addresses.admin))
+    fixture.service = await startService(fixture.scripts)
+    await fixture.provider.addClient({
       client_id: 'piko',
       client_secret: CLIENT_SECRET,
-      redirect_uris: [scene.url('piko-login'), scene.adminUrl].map(
+      redirect_uris: [fixture.url('piko-login'), fixture.adminUrl].map(
         (url) => `${url}/_piko/callback`,
       ),
     })
-    return scene
+    return fixture
   }
 
   get adminUrl(): string {
@@ -121,7 +121,7 @@ export class Visitor {
   readonly cookies = new Map<string, Map<string, string>>()
   private readonly provider: OpenIdProvider
 
-  constructor({ provider }: LoginScene) {
+  constructor({ provider }: LoginFixture) {
     this.provider = provider
   }
 

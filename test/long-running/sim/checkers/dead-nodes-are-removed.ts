@@ -3,23 +3,23 @@ import type { SimProcess, Step } from '../sim-process.ts'
 import type { World } from '../world.ts'
 
 /**
- * Ended processes stay dead:
- *   - no node takes one for alive after the time to notice its silence;
- *   - no node routes to one again after all running nodes marked it as gone and its last
+ * Checks that the cluster removes a process that has exited:
+ *   - no node considers it alive after the failure detection time;
+ *   - no node routes to it again after all running nodes marked it as gone and its last
  *     packets are no longer valid;
  *   - every node forgets its keys in time, unless it was suspended.
  */
-export function noZombies(world: World): Checker {
-  const name = 'no zombies'
-  const givenUp = new Set<SimProcess>()
+export function deadNodesAreRemoved(world: World): Checker {
+  const name = 'dead nodes are removed'
+  const markedGone = new Set<SimProcess>()
 
-  const checkNews = ({ process, events }: Step): void => {
+  const checkEvents = ({ process, events }: Step): void => {
     for (const event of events) {
       if (event.type !== 'joined' && event.type !== 'reachable') continue
       for (const { process: ended, at } of world.endings) {
         if (ended.id !== event.id || !isRoutable(process, ended)) continue
-        const what = `${process.id} holds the late ${ended.id} ${event.type}`
-        if (givenUp.has(ended)) world.fail(name, `${what}, which all nodes had marked as gone`)
+        const what = `${process.id} reports the dead node ${ended.id} as ${event.type}`
+        if (markedGone.has(ended)) world.fail(name, `${what}, which all nodes had marked as gone`)
         if (world.nowMs - at > noticeBoundMs(world)) {
           world.fail(name, `${what}, gone since ${at.toFixed(0)}`)
         }
@@ -27,12 +27,12 @@ export function noZombies(world: World): Checker {
     }
   }
 
-  const giveUpWhereAllAgree = (): void => {
+  const trackMarkedGone = (): void => {
     const running = [...world.processes.values()]
     for (const { process: ended, at } of world.endings) {
-      if (givenUp.has(ended) || running.length === 0) continue
+      if (markedGone.has(ended) || running.length === 0) continue
       if (world.nowMs - at < world.config.removeAfterMs) continue
-      if (running.every((observer) => holdsGone(observer, ended))) givenUp.add(ended)
+      if (running.every((observer) => considersGone(observer, ended))) markedGone.add(ended)
     }
   }
 
@@ -48,15 +48,15 @@ export function noZombies(world: World): Checker {
   return {
     name,
     after(step) {
-      checkNews(step)
-      if (step.events.length > 0) giveUpWhereAllAgree()
+      checkEvents(step)
+      if (step.events.length > 0) trackMarkedGone()
       if (step.cause === 'tick') checkForgotten(step)
     },
   }
 }
 
 /**
- * The time to notice silence with maximum patience, after the last replayed packet: a replayed
+ * The longest failure detection time, counted from the last replayed packet: a replayed
  * packet counts as new while its address proof is valid.
  */
 function noticeBoundMs({ config }: World): number {
@@ -69,7 +69,7 @@ function isRoutable(observer: SimProcess, ended: SimProcess): boolean {
 }
 
 /** Whether the observer knows that the process ended, or knows a later process with its id. */
-function holdsGone(observer: SimProcess, ended: SimProcess): boolean {
+function considersGone(observer: SimProcess, ended: SimProcess): boolean {
   const { cluster } = observer.gossiper
   const { id, generation, refutationCount } = ended.gossiper.cluster.self
   const peer = cluster.peer(id)

@@ -18,7 +18,7 @@ interface Account {
 }
 
 /** The user and request for which a token is issued. */
-interface Occasion {
+interface TokenContext {
   readonly account: Account
   readonly scopes: readonly string[]
   readonly origin: string
@@ -30,10 +30,10 @@ export interface ProviderQuirks {
   readonly path: string
   readonly metadata?: (origin: string) => Claims
   /** Claims besides those that OpenID Connect Core §2 requires. */
-  readonly idToken?: (occasion: Occasion) => Claims
-  readonly accessToken?: (occasion: Occasion) => Claims
+  readonly idToken?: (context: TokenContext) => Claims
+  readonly accessToken?: (context: TokenContext) => Claims
   /** Claims besides `sub`, or an error status. */
-  readonly userinfo?: (occasion: Occasion) => Claims | number
+  readonly userinfo?: (context: TokenContext) => Claims | number
   /** Returns the OAuth error code for a request to `/authorize`, `/device` or `/token`, if any. */
   readonly refuse?: (path: string, parameters: URLSearchParams) => string | undefined
   /** The name of `verification_uri` in the device response. */
@@ -43,7 +43,7 @@ export interface ProviderQuirks {
 }
 
 /** Google, by its guides to OpenID Connect, desktop apps and limited-input devices. */
-export function imitateGoogle(clientType: 'desktop' | 'tv'): ProviderQuirks {
+export function googleQuirks(clientType: 'desktop' | 'tv'): ProviderQuirks {
   return {
     path: '',
     verificationField: 'verification_url',
@@ -73,12 +73,12 @@ export const ENTRA: ProviderQuirks = {
   metadata: () => ({ cloud_instance_name: 'microsoftonline.com' }),
   // In this tenant, only administrators may consent.
   refuse: (_path, query) => (query.get('prompt') === 'consent' ? 'access_denied' : undefined),
-  idToken: (occasion) => ({ ...entraClaims(occasion), email: occasion.account.upn }),
-  accessToken: (occasion) => ({ ...entraClaims(occasion), scp: occasion.scopes.join(' ') }),
+  idToken: (context) => ({ ...entraClaims(context), email: context.account.upn }),
+  accessToken: (context) => ({ ...entraClaims(context), scp: context.scopes.join(' ') }),
   userinfo: ({ account }) => ({ name: 'A Name', email: account.upn }),
 }
 
-function entraClaims({ account: { upn, groups = [], roles }, origin }: Occasion): Claims {
+function entraClaims({ account: { upn, groups = [], roles }, origin }: TokenContext): Claims {
   const sources = { src1: { endpoint: `${origin}/getMemberObjects` } }
   return {
     ...(groups.length > OVERAGE
@@ -100,19 +100,19 @@ function entraClaims({ account: { upn, groups = [], roles }, origin }: Occasion)
 export const AD_FS: ProviderQuirks = {
   path: '/adfs',
   metadata: (origin) => ({ access_token_issuer: `${origin}/adfs/services/trust` }),
-  idToken: (occasion) => ({
-    upn: occasion.account.upn,
-    unique_name: `CORP\\${occasion.account.upn.split('@')[0]}`,
-    ...(occasion.scopes.includes('allatclaims') && adFsClaims(occasion)),
+  idToken: (context) => ({
+    upn: context.account.upn,
+    unique_name: `CORP\\${context.account.upn.split('@')[0]}`,
+    ...(context.scopes.includes('allatclaims') && adFsClaims(context)),
   }),
-  accessToken: (occasion) => ({
-    ...adFsClaims(occasion),
-    iss: `${occasion.origin}/adfs/services/trust`,
+  accessToken: (context) => ({
+    ...adFsClaims(context),
+    iss: `${context.origin}/adfs/services/trust`,
   }),
   userinfo: ({ scopes }) => (scopes.includes('allatclaims') ? 401 : {}),
 }
 
-function adFsClaims({ account: { upn, groups = [] }, scopes }: Occasion): Claims {
+function adFsClaims({ account: { upn, groups = [] }, scopes }: TokenContext): Claims {
   return { upn, group: groups.length === 1 ? groups[0] : groups, scp: scopes.join(' '), ver: '1.0' }
 }
 
@@ -122,7 +122,7 @@ let key: SigningKey | undefined
  * Imitates the quirks of a provider that cannot run here, or bugs that `oidc-provider` does not
  * have. It verifies neither the client nor PKCE.
  */
-export class ImitatedProvider {
+export class FakeProvider {
   /** A test may change all of these. */
   readonly users: Record<string, Account> = {
     alice: { upn: 'alice@example.com', groups: ['ops', 'staff'], roles: ['Ops'] },
@@ -147,8 +147,8 @@ export class ImitatedProvider {
   }
 
   /** Closed after the test. */
-  static async start(quirks: ProviderQuirks): Promise<ImitatedProvider> {
-    const provider = new ImitatedProvider(quirks)
+  static async start(quirks: ProviderQuirks): Promise<FakeProvider> {
+    const provider = new FakeProvider(quirks)
     const server = createServer((request, response) => {
       void provider.respond(request).then((result) => {
         if (typeof result === 'number') return response.writeHead(result).end()
@@ -198,7 +198,7 @@ export class ImitatedProvider {
   }
 
   async accessToken(user: string, audience: string, more: Claims = {}): Promise<string> {
-    const claims = this.quirks.accessToken?.(this.occasion(user, 'tools')) ?? { scope: 'tools' }
+    const claims = this.quirks.accessToken?.(this.context(user, 'tools')) ?? { scope: 'tools' }
     return this.sign({ sub: this.subjectOf(user, audience), aud: audience, ...claims, ...more })
   }
 
@@ -215,7 +215,7 @@ export class ImitatedProvider {
     }
     if (request.url !== '/userinfo') return 404
     const { user, query } = this.logins.get(request.headers.authorization.replace('Bearer ', ''))
-    const claims = this.quirks.userinfo?.(this.occasion(user, query.get('scope'))) ?? {}
+    const claims = this.quirks.userinfo?.(this.context(user, query.get('scope'))) ?? {}
     return typeof claims === 'number'
       ? claims
       : { sub: this.subjectOf(user, query.get('client_id')), ...claims }
@@ -240,7 +240,7 @@ export class ImitatedProvider {
       ...(query.has('max_age') && {
         auth_time: secondsFromNow(this.aheadS - (isAsked ? 0 : this.sessionAgeS)),
       }),
-      ...this.quirks.idToken?.(this.occasion(user, query.get('scope'))),
+      ...this.quirks.idToken?.(this.context(user, query.get('scope'))),
     })
     const isOffline = this.quirks.isAlwaysOffline ?? query.get('scope').includes('offline_access')
     return {
@@ -252,7 +252,7 @@ export class ImitatedProvider {
     }
   }
 
-  private occasion(user: string, scope: string): Occasion {
+  private context(user: string, scope: string): TokenContext {
     return { account: this.users[user], scopes: scope.split(' '), origin: this.origin }
   }
 
