@@ -10,20 +10,22 @@ SITE_INSTALLED := site/node_modules/.package-lock.json
 BUILT := dist/main.js
 VITEST_ARGS := node_modules/vitest/vitest.mjs run
 VITEST := node $(VITEST_ARGS)
+QUICK_PROJECTS := --project unit --project system-quick
 # The tests that are rerun with workers, on the Node binary shipped in the image and executables.
-MAIN_JOB := --project system --project system-quick $(addsuffix .test.ts,$(addprefix test/system/, \
+MAIN_SYSTEM_TESTS := --project system --project system-quick $(addsuffix .test.ts,$(addprefix test/system/, \
 	cluster/cluster-relay http/http-exchanges http/http2 tcp/tcp-route tls/tls-matrix))
+LATER_CI_STAGES := test-slow test-system test-integration test-load test-workers test-docs
 SHIPPED_NODES := node --import tsx scripts/shipped-nodes.ts
 # Puts the shipped Node first in PATH. `TEST_NODE=$(command -v node)` selects another binary.
 USE_SHIPPED_NODE := nodes=$${TEST_NODE:-$$($(SHIPPED_NODES))} && \
 	PATH=$$(dirname "$$(echo "$$nodes" | head -n 1)"):$$PATH && node --version
 
-.PHONY: help piko pico install image push release chart check test test-rest test-system test-programs \
-	test-load test-shipped test-shipped-all test-all test-deploy test-kubernetes test-systemd test-docs \
-	demo docs bench sim soak clean
+.PHONY: help piko pico install image push release chart check test test-slow test-system test-integration \
+	test-load test-workers test-docs test-ci test-node-versions test-all test-deploy test-kubernetes \
+	test-systemd test-rest test-programs test-shipped test-shipped-all demo docs bench sim soak clean
 
 help: ## Show this help
-	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' Makefile
+	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-19s %s\n", $$1, $$2}' Makefile
 
 piko: bin/piko ## Build bin/piko and the SDK
 
@@ -36,34 +38,43 @@ check: $(INSTALLED) ## Check formatting, lint rules, import layering, types and 
 	@$(MAKE) --no-print-directory -j2 run-types run-lint run-layers run-format run-tidy
 
 test: bin/piko ## Run the unit tests and the main system tests (real nodes and sockets)
-	$(VITEST) --project unit --project system-quick
+	$(VITEST) $(QUICK_PROJECTS) --tags-filter '!slow'
+
+test-slow: bin/piko ## Run the exhaustive and slow cases that make test skips
+	$(VITEST) $(QUICK_PROJECTS) --tags-filter slow $$(grep -rl "tags: .*'slow'" dashboard src test)
 
 test-system: bin/piko ## Run the other system tests, on the Node version that Piko ships
 	$(USE_SHIPPED_NODE) && $(VITEST) --project system
 
-test-rest: test-system test-programs test-load test-shipped test-docs ## Run the remaining CI tests
+test-integration: bin/piko ## Test with browsers, databases, injected faults and the manual's commands
+	$(VITEST) --project integration
 
-test-programs: bin/piko
-	$(VITEST) --project programs
-
-test-load: bin/piko
+test-load: bin/piko ## Test restarts, upgrades and floods under steady load
 	$(VITEST) --project load
 
-test-shipped: bin/piko
-	$(USE_SHIPPED_NODE) && PIKO_TEST_WORKERS=2 $(VITEST) $(MAIN_JOB)
+test-workers: bin/piko ## Rerun the main system tests with two workers per node
+	$(USE_SHIPPED_NODE) && PIKO_TEST_WORKERS=2 $(VITEST) $(MAIN_SYSTEM_TESTS)
 
-test-shipped-all: bin/piko
+test-node-versions: bin/piko ## Run the unit and main system tests on each Node version that Piko ships
 	nodes=$$($(SHIPPED_NODES)) && for node in $$nodes; do \
-		"$$node" --version && "$$node" $(VITEST_ARGS) $(MAIN_JOB) --project unit src/ \
-			--project programs test/packaging/bundle || exit 1; \
+		"$$node" --version && "$$node" $(VITEST_ARGS) $(MAIN_SYSTEM_TESTS) --project unit src/ \
+			--project integration test/packaging/bundle || exit 1; \
 	done
 
-test-docs: $(INSTALLED) docs
+test-docs: $(INSTALLED) docs ## Test the documentation site
 	npx tsc -p site
 	$(VITEST) --project site
 
+test-ci: check test $(LATER_CI_STAGES) ## Run all stages of CI
+
+# Aliases, for existing scripts.
+test-rest: $(LATER_CI_STAGES)
+test-programs: test-integration
+test-shipped: test-workers
+test-shipped-all: test-node-versions
+
 test-all: export PIKO_TEST_ALL := 1
-test-all: check test test-rest test-shipped-all ## Run all tests (see test/README.md)
+test-all: test-ci test-node-versions ## Run all tests (see test/README.md)
 	@# Exit code 3 means that this machine cannot run a container engine. The script prints why.
 	@scripts/test-deploy.sh || [ $$? = 3 ]
 

@@ -3,6 +3,7 @@ import { defineConfig } from 'vitest/config'
 import type { TestProjectInlineConfiguration } from 'vitest/config'
 import { QUICK_SYSTEM_TESTS } from './test/repository/quick-system-tests.ts'
 import { LongFilesFirst } from './test/support/runner/long-files-first.ts'
+import { ProgressReporter } from './test/support/runner/progress-reporter.ts'
 import { ReplayHint } from './test/support/runner/replay-hint.ts'
 import { SEED } from './test/support/runner/seed.ts'
 import { SkippedTests } from './test/support/runner/skipped-tests.ts'
@@ -13,6 +14,8 @@ import { SlowestFiles } from './test/support/runner/slowest-files.ts'
  */
 const TIMEOUT_MS = 120_000
 
+const TAGS = [{ name: 'slow', description: 'Runs in make test-slow instead of make test.' }]
+
 function project(
   name: string,
   include: string[],
@@ -22,6 +25,7 @@ function project(
     test: {
       name,
       include,
+      tags: TAGS,
       setupFiles: [
         'test/support/runner/seed-randomness.ts',
         'test/support/runner/processor-time.ts',
@@ -72,7 +76,8 @@ const alone = (groupOrder: number) => ({
 
 export default defineConfig({
   test: {
-    reporters: ['default', new SlowestFiles(), new SkippedTests(), new ReplayHint()],
+    reporters: [new SlowestFiles(), new SkippedTests(), new ProgressReporter(), new ReplayHint()],
+    tags: TAGS,
     sequence: { sequencer: LongFilesFirst },
     globalSetup: 'test/support/runner/temporary-directory.ts',
     // Use more workers than cores, because system tests mostly wait for child processes.
@@ -80,7 +85,7 @@ export default defineConfig({
     projects: [
       // Run by `make check`.
       project('repository', ['test/repository/*.test.ts'], QUICK),
-      // Run by `make test`.
+      // Run by `make test` and `make test-slow`.
       project(
         'unit',
         ['{dashboard,src}/**/*.test.ts', 'test/{contracts,tooling}/*.test.ts'],
@@ -92,9 +97,9 @@ export default defineConfig({
         exclude: QUICK_SYSTEM_TESTS,
         env: ON_LOOPBACK,
       }),
-      // Run by `make test-rest`. These suites share one project, because each project starts its
-      // own workers, which load all modules again.
-      project('programs', [
+      // Run by `make test-integration`. These suites share one project, because each project
+      // starts its own workers, which load all modules again.
+      project('integration', [
         'test/{browser,consumers,fault-injection,guides,infrastructure,packaging}/*.test.ts',
         'test/long-running/**/*.test.ts',
       ]),

@@ -1,4 +1,4 @@
-# Runs .ci/run in a fresh clone, with the oldest supported Node. The release workflow calls it.
+# Runs the stages of .ci/run in parallel, with the oldest supported Node. The release workflow calls it.
 name: test
 
 on:
@@ -12,6 +12,14 @@ permissions:
 
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        targets:
+          - check test test-slow test-docs
+          - test-system test-workers
+          - test-integration
+          - test-load
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     # .ci/run installs Debian packages, and Ubuntu has no chromium-headless-shell. Tests that create
@@ -33,4 +41,4 @@ jobs:
           cache: false
       - name: Let git read the checkout, which the runner's user owns
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - run: .ci/run make --keep-going ${{ matrix.targets }}

@@ -1,6 +1,6 @@
 import { loadavg } from 'node:os'
 import { BenchError } from '../bench-error.ts'
-import { findMissingPrerequisite } from './obstacles.ts'
+import { findMissingPrerequisite } from './prerequisites.ts'
 import { readOptions, USAGE } from './options.ts'
 import type { LinksOptions } from './options.ts'
 import { formatProgressLine, formatReport } from './report.ts'

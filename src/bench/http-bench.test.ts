@@ -187,7 +187,7 @@ test('HttpBench: aborting stops the run and reports the requests completed so fa
   expect(report.requests).toBeLessThan(30)
 })
 
-test('HttpBench: the error cause identifies an unreachable server', async () => {
+test('HttpBench: the error cause identifies an unreachable server', { tags: 'slow' }, async () => {
   const bench = benchAt('http://127.0.0.1:1', '--connect.timeout=1s')
   await expect(bench.run(never)).rejects.toMatchObject({
     code: 'upstreams',
@@ -195,17 +195,21 @@ test('HttpBench: the error cause identifies an unreachable server', async () => 
   })
 })
 
-test('HttpBench: fails if the endpoints do not become reachable before the timeout', async () => {
-  const { piko, bench } = await start('--upstreams=1', '--connect.timeout=1s')
-  piko.respond = (_count, response) => {
-    response.writeHead(502).end()
-    return true
-  }
-  await expect(bench.run(never)).rejects.toMatchObject({
-    code: 'endpoints',
-    cause: { message: 'status 502' },
-  })
-})
+test(
+  'HttpBench: fails if the endpoints do not become reachable before the timeout',
+  { tags: 'slow' },
+  async () => {
+    const { piko, bench } = await start('--upstreams=1', '--connect.timeout=1s')
+    piko.respond = (_count, response) => {
+      response.writeHead(502).end()
+      return true
+    }
+    await expect(bench.run(never)).rejects.toMatchObject({
+      code: 'endpoints',
+      cause: { message: 'status 502' },
+    })
+  },
+)
 
 test.each(['connect', 'server'])(
   'HttpBench: the config file accepts the server URLs under `%s`',

@@ -59,32 +59,37 @@ const FIRST_COLUMNS = {
   flags: /^ {2}(?:-\S+, )*--[a-z\d.-]+(?: <[^>]*>(?:,?\.\.\.|,?\u2026)?)?(.*)/,
 }
 
-test.each([80, 100])('columns never run together on a terminal of %i', async (columns) => {
-  const { stdout: main } = await printed(['--help'], { columns })
-  for (const [title, rows] of Object.entries(HELP_GROUPS)) {
-    expect(main).toMatch(new RegExp(`^${title}: {2,}\\S`, 'm'))
-    for (const nouns of Object.keys(rows)) expect(main).toMatch(new RegExp(` {2}${nouns} {2,}\\S`))
-  }
-  for (const topic of ['', ...TOPICS]) {
-    for (const flag of ['--help', '--help-all']) {
-      const { code, stdout } = await printed([...topic.split(' ').filter(Boolean), flag], {
-        columns,
-      })
-      expect(code).toBe(0)
-      for (const table of stdout.split('\n\n')) {
-        const pattern = FIRST_COLUMNS[table.split('\n')[0]] ?? FIRST_COLUMNS.flags
-        const rows = table.split('\n').flatMap((line) => {
-          const rest = pattern.exec(line)?.[1]
-          return rest ? [{ line, rest, start: line.length - rest.trimStart().length }] : []
+test.each([80, 100])(
+  'columns never run together on a terminal of %i',
+  { tags: 'slow' },
+  async (columns) => {
+    const { stdout: main } = await printed(['--help'], { columns })
+    for (const [title, rows] of Object.entries(HELP_GROUPS)) {
+      expect(main).toMatch(new RegExp(`^${title}: {2,}\\S`, 'm'))
+      for (const nouns of Object.keys(rows))
+        expect(main).toMatch(new RegExp(` {2}${nouns} {2,}\\S`))
+    }
+    for (const topic of ['', ...TOPICS]) {
+      for (const flag of ['--help', '--help-all']) {
+        const { code, stdout } = await printed([...topic.split(' ').filter(Boolean), flag], {
+          columns,
         })
-        const misplaced = rows.filter(
-          ({ rest, start }) => !rest.startsWith('  ') || start !== rows[0].start,
-        )
-        expect({ topic, misplaced }).toEqual({ topic, misplaced: [] })
+        expect(code).toBe(0)
+        for (const table of stdout.split('\n\n')) {
+          const pattern = FIRST_COLUMNS[table.split('\n')[0]] ?? FIRST_COLUMNS.flags
+          const rows = table.split('\n').flatMap((line) => {
+            const rest = pattern.exec(line)?.[1]
+            return rest ? [{ line, rest, start: line.length - rest.trimStart().length }] : []
+          })
+          const misplaced = rows.filter(
+            ({ rest, start }) => !rest.startsWith('  ') || start !== rows[0].start,
+          )
+          expect({ topic, misplaced }).toEqual({ topic, misplaced: [] })
+        }
       }
     }
-  }
-})
+  },
+)
 
 test('every visible noun is in exactly one group of the main help', () => {
   const visible = COMMANDS.filter(({ replacedBy }) => replacedBy === undefined)

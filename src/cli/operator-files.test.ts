@@ -330,14 +330,18 @@ test.each([
 test.each([
   [`${LONG} \r\n`, LONG, 'remove the whitespace or quotes'],
   [LONG, `${LONG} `, 'the backup was created with a trailing space'],
-])('the passphrase %j does not open a backup made with %j: %s', async (saved, used, cause) => {
-  const backup = file('backup', await sealBackup([], used))
-  const flag = `--passphrase-file=${file('passphrase', saved)}`
-  const { code, stderr } = await piko('admin', 'import', backup, flag)
-  expect(stderr).toContain(`the passphrase is wrong: ${cause}`)
-  expect(stderr).not.toContain('hunter2')
-  expect(code).toBe(1)
-})
+])(
+  'the passphrase %j does not open a backup made with %j: %s',
+  { tags: 'slow' },
+  async (saved, used, cause) => {
+    const backup = file('backup', await sealBackup([], used))
+    const flag = `--passphrase-file=${file('passphrase', saved)}`
+    const { code, stderr } = await piko('admin', 'import', backup, flag)
+    expect(stderr).toContain(`the passphrase is wrong: ${cause}`)
+    expect(stderr).not.toContain('hunter2')
+    expect(code).toBe(1)
+  },
+)
 
 test.each([
   [`${LONG} \n`, 'begins or ends with whitespace'],

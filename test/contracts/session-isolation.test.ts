@@ -42,7 +42,7 @@ const LARGE = { chunkBytes: 65_536, pieces: 16, perTurn: 16, readsFrom: Infinity
 const BYSTANDER = { up: STEADY, down: { ...STEADY, readsFrom: 100 }, cancel: null }
 
 /** A client's or a service's end of a request. */
-class Party {
+class Participant {
   sentBytes = 0
   receivedBytes = 0
   outcome = 'unfinished'
@@ -113,14 +113,19 @@ function play(scenario) {
     })),
     ...Array.from({ length: unread }, () => ({ up: EMPTY, down: LARGE, client: 'hoarder' })),
   ]
-  const parties = []
+  const participants = []
   /** Those that must get a whole message. */
   const innocent = []
   const join = (end, { up, down, cancel }, side) => {
     const [writes, reads] = side === 'client' ? [up, down] : [down, up]
-    const party = new Party(end, writes, reads, cancel?.by === side ? cancel.turn : Infinity)
-    parties.push(party)
-    if (cancel === null) innocent.push(party)
+    const participant = new Participant(
+      end,
+      writes,
+      reads,
+      cancel?.by === side ? cancel.turn : Infinity,
+    )
+    participants.push(participant)
+    if (cancel === null) innocent.push(participant)
   }
   let served = 0
   // Requests reach the service in their order: none is cancelled before all have left the client.
@@ -138,7 +143,7 @@ function play(scenario) {
     for (const wire of chain.tunnelWires) {
       wire.isDown = turn >= outage.from && turn < outage.from + outage.turns
     }
-    for (const party of parties) party.turn(turn)
+    for (const participant of participants) participant.turn(turn)
     chain.turn()
   }
   return { ends: chain.ends, outcomes: [...new Set(innocent.map(({ outcome }) => outcome))] }
@@ -169,12 +174,16 @@ const AT_THE_GUARDS = [
   { ...QUIET, cancelsPerTurn: 120 },
 ]
 
-test("no client or service behaviour closes a shared session or disrupts another client's request", () => {
-  const examples = AT_THE_GUARDS.map((scenario) => [scenario])
-  fc.assert(
-    fc.property(scenarios, (scenario) => {
-      expect(play(scenario)).toEqual({ ends: [], outcomes: ['whole'] })
-    }),
-    { examples, numRuns: examples.length + repetitions(10) },
-  )
-})
+test(
+  "no client or service behaviour closes a shared session or disrupts another client's request",
+  { tags: 'slow' },
+  () => {
+    const examples = AT_THE_GUARDS.map((scenario) => [scenario])
+    fc.assert(
+      fc.property(scenarios, (scenario) => {
+        expect(play(scenario)).toEqual({ ends: [], outcomes: ['whole'] })
+      }),
+      { examples, numRuns: examples.length + repetitions(10) },
+    )
+  },
+)

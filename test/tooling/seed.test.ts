@@ -29,16 +29,20 @@ async function failedRun(pattern: string, seed: string | undefined) {
   }
 }
 
-test('seed: a failed run prints a seed that reproduces a test, even when the test runs alone', async () => {
-  const fresh = await failedRun('its own random number', undefined)
-  expect(fresh).toEqual({ seed: expect.any(String), drawn: expect.any(String) })
-  const [again, other] = await Promise.all([
-    failedRun('the second test', fresh.seed),
-    failedRun('the second test', String(Number(fresh.seed) ^ 1)),
-  ])
-  expect(again).toEqual(fresh)
-  expect(other.drawn).not.toBe(fresh.drawn)
-})
+test(
+  'seed: a failed run prints a seed that reproduces a test, even when the test runs alone',
+  { tags: 'slow' },
+  async () => {
+    const fresh = await failedRun('its own random number', undefined)
+    expect(fresh).toEqual({ seed: expect.any(String), drawn: expect.any(String) })
+    const [again, other] = await Promise.all([
+      failedRun('the second test', fresh.seed),
+      failedRun('the second test', String(Number(fresh.seed) ^ 1)),
+    ])
+    expect(again).toEqual(fresh)
+    expect(other.drawn).not.toBe(fresh.drawn)
+  },
+)
 
 test.each(['', 'abc', '-1', '1.5', '2147483648'])(
   'seed: rejects the invalid PIKO_SEED "%s"',

@@ -52,17 +52,21 @@ function connect(table, client) {
 const LOST = new YamuxError('session-lost')
 const detach = (path) => path.handler.reset(LOST)
 
-test('10,000 detached connections stay within the buffer budget, by backpressure alone', () => {
-  const table = createTable()
-  for (let i = 0; i < 10_000; i++) {
-    const path = connect(table, `caller ${i}`)
-    while (path.connection.write(CHUNK));
-    detach(path)
-  }
-  expect(table.streams.size).toBe(10_000)
-  expect(table.streams.bufferedBytes).toBeGreaterThan(BUDGET_BYTES / 2)
-  expect(table.streams.bufferedBytes).toBeLessThanOrEqual(BUDGET_BYTES)
-})
+test(
+  '10,000 detached connections stay within the buffer budget, by backpressure alone',
+  { tags: 'slow' },
+  () => {
+    const table = createTable()
+    for (let i = 0; i < 10_000; i++) {
+      const path = connect(table, `caller ${i}`)
+      while (path.connection.write(CHUNK));
+      detach(path)
+    }
+    expect(table.streams.size).toBe(10_000)
+    expect(table.streams.bufferedBytes).toBeGreaterThan(BUDGET_BYTES / 2)
+    expect(table.streams.bufferedBytes).toBeLessThanOrEqual(BUDGET_BYTES)
+  },
+)
 
 test("one caller's detached connections are limited, without affecting others", () => {
   const table = createTable()

@@ -528,18 +528,22 @@ test('a dedicated connection is reused unless its last request had trailers', as
   expect(service.requests.map(({ connection }) => connection)).toEqual([0, 0, 1])
 })
 
-test('at the limit of 128 dedicated connections, further requests that need one share a single overflow connection', async () => {
-  const { request, service, connectionOf } = await start(SILENT)
-  await connectionOf(GET)
-  for (let i = 0; i < 128; i++) request(LARGE_HEAD)
-  await eventually(() => expect(service.requests.length).toBe(129))
-  expect(new Set(service.requests.map(({ connection }) => connection)).size).toBe(129)
-  const connections = []
-  for (const text of [LARGE_HEAD, LARGE_HEAD, GET, LATE_POST]) {
-    connections.push(await connectionOf(text))
-  }
-  expect(connections).toEqual([129, 129, 0, 0])
-})
+test(
+  'at the limit of 128 dedicated connections, further requests that need one share a single overflow connection',
+  { tags: 'slow' },
+  async () => {
+    const { request, service, connectionOf } = await start(SILENT)
+    await connectionOf(GET)
+    for (let i = 0; i < 128; i++) request(LARGE_HEAD)
+    await eventually(() => expect(service.requests.length).toBe(129))
+    expect(new Set(service.requests.map(({ connection }) => connection)).size).toBe(129)
+    const connections = []
+    for (const text of [LARGE_HEAD, LARGE_HEAD, GET, LATE_POST]) {
+      connections.push(await connectionOf(text))
+    }
+    expect(connections).toEqual([129, 129, 0, 0])
+  },
+)
 
 test.each([
   [100, 0],

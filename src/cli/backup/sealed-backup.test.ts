@@ -20,14 +20,18 @@ function flipped(file: Buffer, at: number): Buffer {
   return copy
 }
 
-test('encryptBackup: only the correct passphrase decrypts a backup, and each encryption produces different output', async () => {
-  expect(await openBackup(FILE, PASSPHRASE.normalize('NFD'))).toEqual(RECORDS)
-  expect(await codeOf(FILE, 'another passphrase')).toBe('passphrase')
-  expect(FILE.includes('the-secret')).toBe(false)
-  expect((await sealBackup(RECORDS, PASSPHRASE)).equals(FILE)).toBe(false)
-})
+test(
+  'encryptBackup: only the correct passphrase decrypts a backup, and each encryption produces different output',
+  { tags: 'slow' },
+  async () => {
+    expect(await openBackup(FILE, PASSPHRASE.normalize('NFD'))).toEqual(RECORDS)
+    expect(await codeOf(FILE, 'another passphrase')).toBe('passphrase')
+    expect(FILE.includes('the-secret')).toBe(false)
+    expect((await sealBackup(RECORDS, PASSPHRASE)).equals(FILE)).toBe(false)
+  },
+)
 
-test('encryptBackup: an empty backup can be encrypted', async () => {
+test('encryptBackup: an empty backup can be encrypted', { tags: 'slow' }, async () => {
   expect(await openBackup(await sealBackup([], PASSPHRASE), PASSPHRASE)).toEqual([])
 })
 
@@ -49,11 +53,15 @@ test('decryptBackup: any modified byte or truncation is detected', async () => {
   }
 })
 
-test('decryptBackup: rejects a tampered backup even if its checksum matches', async () => {
-  const changed = flipped(FILE, 50).subarray(0, -32)
-  const checksum = createHash('sha256').update(changed).digest()
-  expect(await codeOf(Buffer.concat([changed, checksum]))).toBe('passphrase')
-})
+test(
+  'decryptBackup: rejects a tampered backup even if its checksum matches',
+  { tags: 'slow' },
+  async () => {
+    const changed = flipped(FILE, 50).subarray(0, -32)
+    const checksum = createHash('sha256').update(changed).digest()
+    expect(await codeOf(Buffer.concat([changed, checksum]))).toBe('passphrase')
+  },
+)
 
 test('decryptBackup: the error for a backup in a newer format names the format version', async () => {
   await expect(openBackup(Buffer.from('piko backup 2\n'), PASSPHRASE)).rejects.toThrow(

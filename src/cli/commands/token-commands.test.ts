@@ -57,6 +57,7 @@ test.each([
   ['EdDSA', 'jwks', (text: string) => parseJwks(text).keys],
 ])(
   'a token signed with a generated %s key is verified by a node that has the public key (%s)',
+  { tags: 'slow' },
   async (algorithm, output, read) => {
     const file = folder()
     const made = await piko(

@@ -185,7 +185,7 @@ test('Gossiper: a node without peers keeps re-resolving all join addresses', () 
 test('Gossiper: an unvalidated address receives no more bytes than it sent and cannot change state', () => {
   const { cluster, first } = pair()
   for (let i = 0; i < 500; i++) first.upsertLocal(`endpoint:e${i}`, '1')
-  const stranger = new Gossiper(
+  const unknownPeer = new Gossiper(
     {
       id: 'x',
       config: { ...DEFAULT_GOSSIP_CONFIG, address: '192.0.2.1:9', generation: 1, join: [] },
@@ -205,7 +205,7 @@ test('Gossiper: an unvalidated address receives no more bytes than it sent and c
     },
     0,
   )
-  stranger.contact([addressOf('n1')], 0)
+  unknownPeer.contact([addressOf('n1')], 0)
   expect(first.cluster.peer('x')).toBeUndefined()
 })
 
@@ -236,7 +236,7 @@ test.each([
   },
 )
 
-test('Gossiper: 100,000 malicious packets do not change the state', () => {
+test('Gossiper: 100,000 malicious packets do not change the state', { tags: 'slow' }, () => {
   const { cluster, first } = pair()
   const overheard: Uint8Array[] = []
   for (let i = 0; i < 100; i++) {

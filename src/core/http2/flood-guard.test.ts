@@ -48,6 +48,7 @@ test.each<[string, string, number, Buffer | ((id: number) => Buffer[])]>([
   ['unnecessary WINDOW_UPDATEs', 'noop', noop, frames.windowUpdate(0, 1)],
 ])(
   '%s are allowed up to the per-second limit and treated as a flood above the limit',
+  { tags: 'slow' },
   (_, detail, limit, one) => {
     const server = new ScriptedServer().send(post(1))
     let id = 1

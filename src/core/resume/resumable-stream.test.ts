@@ -41,6 +41,7 @@ function* cutEverywhere() {
 
 test.each(['is lost', 'wakes up later'])(
   'no byte is lost, repeated or reordered if the path is cut at any offset and %s',
+  { tags: 'slow' },
   (fate) => {
     let cutCount = 0
     for (const [world, label] of cutEverywhere()) {

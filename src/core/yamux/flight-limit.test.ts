@@ -21,7 +21,7 @@ function mostPerSecond(timesMs: readonly number[]): number {
   )
 }
 
-describe.each(GRID)('InFlightLimit: at $kbits kbit/s and $rttMs ms', (shape) => {
+describe.each(GRID)('InFlightLimit: at $kbits kbit/s and $rttMs ms', { tags: 'slow' }, (shape) => {
   test.each([
     ['one transfer', 1, false],
     ['eight transfers', 8, false],
@@ -113,6 +113,7 @@ const median = (values) => values.toSorted((a, b) => a - b)[values.length >> 1]
 
 test.each(Object.entries(LINKS))(
   'InFlightLimit: matches the throughput of a direct TCP flow: %s',
+  { tags: 'slow' },
   (_, shape) => {
     const seeds = [1, 2, 3]
     const own = seeds.map((seed) => transfer(shape, seed))

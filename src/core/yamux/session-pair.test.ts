@@ -308,10 +308,9 @@ function note(side: Side): void {
   }
 }
 
-// Takes two seconds. The timeout allows for a loaded machine.
 test(
   'Session: every stream between two sessions delivers all bytes in order and then closes',
-  { timeout: 60_000 },
+  { tags: 'slow' },
   () => {
     fc.assert(
       fc.property(fc.integer(), (seed) => {

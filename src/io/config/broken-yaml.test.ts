@@ -300,10 +300,17 @@ test('an alias bomb is rejected', () => {
   )
 })
 
-test('an agent with 5,000 listeners loads, because only aliases count toward the expansion limit', () => {
-  const listeners = Array.from({ length: 5_000 }, (_, i) => `  - {endpoint_id: e${i}, addr: 3000}`)
-  expect(parseYaml(`listeners:\n${listeners.join('\n')}\n`).problems).toEqual([])
-})
+test(
+  'an agent with 5,000 listeners loads, because only aliases count toward the expansion limit',
+  { tags: 'slow' },
+  () => {
+    const listeners = Array.from(
+      { length: 5_000 },
+      (_, i) => `  - {endpoint_id: e${i}, addr: 3000}`,
+    )
+    expect(parseYaml(`listeners:\n${listeners.join('\n')}\n`).problems).toEqual([])
+  },
+)
 
 test('invalid UTF-8 and binary content are rejected', () => {
   expect(messageAbout(Uint8Array.of(0x61, 0x3a, 0x20, 0xff))).toBe(

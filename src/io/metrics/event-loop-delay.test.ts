@@ -40,12 +40,16 @@ test('a scrape without samples reports no delay', async () => {
   expect(delays).toEqual({ min: 0.01, max: 0.01, mean: 0.01, p50: 0.01, p90: 0.01, p99: 0.01 })
 })
 
-test('the first scrape does not report the longer interval as a delay', async () => {
-  const { getHistogram, nextSample, scrape } = startSampler()
-  await nextSample()
-  const lateSeconds = getHistogram().max / 1e9 - 1
-  expect((await scrape()).max).toBeCloseTo(0.01 + lateSeconds, 2)
-})
+test(
+  'the first scrape does not report the longer interval as a delay',
+  { tags: 'slow' },
+  async () => {
+    const { getHistogram, nextSample, scrape } = startSampler()
+    await nextSample()
+    const lateSeconds = getHistogram().max / 1e9 - 1
+    expect((await scrape()).max).toBeCloseTo(0.01 + lateSeconds, 2)
+  },
+)
 
 test('a stall appears in the next scrape only', async () => {
   const { nextSample, scrape } = startSampler()

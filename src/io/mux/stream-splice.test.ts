@@ -28,8 +28,6 @@ import { INITIAL_WINDOW_BYTES } from '#core/yamux/frame.ts'
 
 const nextTurn = promisify(setImmediate)
 
-const LONG = { timeout: 120_000 }
-
 /** Seeds with very slow clients, which once revealed lost credit. */
 const SLOW_READERS = [1193]
 
@@ -450,17 +448,21 @@ function check(path: Path, seed: number): void {
 }
 
 // Takes seconds. The timeout allows for a loaded machine.
-test('spliceStreams: multi-hop connections deliver all bytes and then close', LONG, async () => {
-  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
-  onTestFinished(() => void vi.useRealTimers())
-  for (const seed of [...SLOW_READERS, ...Array.from({ length: 40 }, (_, i) => i)]) {
-    const path = await run(seed)
-    check(path, seed)
-    path.close()
-  }
-  // Each interesting case must have occurred, or the test proves nothing.
-  expect(Object.entries(seen).filter(([, times]) => times < 10)).toEqual([])
-})
+test(
+  'spliceStreams: multi-hop connections deliver all bytes and then close',
+  { tags: 'slow' },
+  async () => {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+    onTestFinished(() => void vi.useRealTimers())
+    for (const seed of [...SLOW_READERS, ...Array.from({ length: 40 }, (_, i) => i)]) {
+      const path = await run(seed)
+      check(path, seed)
+      path.close()
+    }
+    // Each interesting case must have occurred, or the test proves nothing.
+    expect(Object.entries(seen).filter(([, times]) => times < 10)).toEqual([])
+  },
+)
 
 test('spliceStreams: returns all pending flow-control credit on the first write that the target accepts', () => {
   const [source, target] = [fakeStream(NO_HANDLER), fakeStream(NO_HANDLER)]

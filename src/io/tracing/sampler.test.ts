@@ -4,7 +4,7 @@ import { Sampler } from './sampler.ts'
 const recorded = ['traceparent', `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`]
 const unrecorded = ['traceparent', `00-${'a'.repeat(32)}-${'b'.repeat(16)}-00`]
 const FRIEND = '10.0.0.1'
-const STRANGER = '192.0.2.1'
+const UNTRUSTED_IP = '192.0.2.1'
 
 afterEach(() => {
   vi.restoreAllMocks()
@@ -28,9 +28,9 @@ test.each([false, true])(
 test.each([false, true])(
   "Sampler: an untrusted client's sampling decision is ignored (%s)",
   (is) => {
-    expect(isSampled(is, recorded, STRANGER)).toBe(is)
-    expect(isSampled(is, unrecorded, STRANGER)).toBe(is)
-    expect(isSampled(is, [], STRANGER)).toBe(is)
+    expect(isSampled(is, recorded, UNTRUSTED_IP)).toBe(is)
+    expect(isSampled(is, unrecorded, UNTRUSTED_IP)).toBe(is)
+    expect(isSampled(is, [], UNTRUSTED_IP)).toBe(is)
     expect(isSampled(is, [], FRIEND)).toBe(is)
   },
 )
@@ -44,7 +44,7 @@ test('Sampler: ignores a malformed traceparent', () => {
 test('Sampler: a sample rate of 0 samples no requests, and a rate of 1 samples all requests', () => {
   const sampler = new Sampler({ sampleRate: 0, trustedCidrs: [] })
   const count = () =>
-    Array.from({ length: 1_000 }, () => sampler.sample([], STRANGER)).filter(Boolean).length
+    Array.from({ length: 1_000 }, () => sampler.sample([], UNTRUSTED_IP)).filter(Boolean).length
   expect(count()).toBe(0)
   sampler.configure({ sampleRate: 1, trustedCidrs: [] })
   expect(count()).toBe(1_000)
@@ -52,6 +52,6 @@ test('Sampler: a sample rate of 0 samples no requests, and a rate of 1 samples a
 
 test("Sampler: a sampled request continues the client's trace", () => {
   const sampler = new Sampler({ sampleRate: 1, trustedCidrs: [] })
-  expect(sampler.sample(recorded, STRANGER)?.parent?.traceId).toBe('a'.repeat(32))
-  expect(sampler.sample([], STRANGER)).toEqual({ parent: undefined })
+  expect(sampler.sample(recorded, UNTRUSTED_IP)?.parent?.traceId).toBe('a'.repeat(32))
+  expect(sampler.sample([], UNTRUSTED_IP)).toEqual({ parent: undefined })
 })

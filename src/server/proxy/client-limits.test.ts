@@ -80,7 +80,7 @@ test.each([
   },
 )
 
-test('ClientLimits: no limit applies to an exempt address', () => {
+test('ClientLimits: no limit applies to an exempt address', { tags: 'slow' }, () => {
   const { ask } = limited()
   const asked = Array.from({ length: REQUEST_LIMIT_MIN + 1 }, () => ask(EXEMPT, 'a'.repeat(60_000)))
   expect(new Set(asked.map(outcomeOf))).toEqual(new Set(['goes on']))

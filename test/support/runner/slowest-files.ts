@@ -3,7 +3,7 @@ import type { Reporter, TestModule } from 'vitest/node'
 const SHOWN = 20
 
 /**
- * Ends a run of many files with the slowest ones. Several files run at once, so the time on the
+ * With `CI` set, lists a run's slowest files. Several files run at once, so the time on the
  * clock includes waiting for a core; the processor time is the file's own.
  *
  *     The 20 slowest files:
@@ -12,7 +12,7 @@ const SHOWN = 20
  */
 export class SlowestFiles implements Reporter {
   onTestRunEnd(modules: readonly TestModule[]): void {
-    if (modules.length < 3) return
+    if (modules.length < 3 || process.env['CI'] === undefined) return
     const slowest = modules
       .map((module) => ({
         clock: module.diagnostic().duration / 1_000,

@@ -169,26 +169,30 @@ test('nothing is public until the operator opts in, which disconnects other list
   expect(await getStatus(node, PUBLIC)).toBe(401)
 })
 
-test('reserved names are not routed to a node that lacks the reservation', async () => {
-  const first = await startEnrollingNode('n1', [...SHARING, '--proxy.hold=0'])
-  const join = `--cluster.join=127.0.0.1:${first.addresses.gossip.port}`
-  const second = await startEnrollingNode('n2', [...AUTH, join])
-  for (const [endpointId, options] of [
-    [PUBLIC, {}],
-    ['public-ann--weighted', { weight: 5 }],
-  ]) {
-    await share(second, endpointId, ann, options)
-    await waitForEndpoint(first, 'n2', { endpointId })
-    expect(await getStatus(first, endpointId)).toBe(502)
-  }
-  await expect
-    .poll(async () => JSON.stringify(await first.api.get('listProblems')))
-    .toContain(PUBLIC)
-  await setSharing(second, true)
-  await expect.poll(async () => getStatus(first, PUBLIC)).toBe(200)
-  await share(first, 'public-bob--web', bob)
-  await expect.poll(async () => getStatus(second, 'public-bob--web')).toBe(200)
-})
+test(
+  'reserved names are not routed to a node that lacks the reservation',
+  { tags: 'slow' },
+  async () => {
+    const first = await startEnrollingNode('n1', [...SHARING, '--proxy.hold=0'])
+    const join = `--cluster.join=127.0.0.1:${first.addresses.gossip.port}`
+    const second = await startEnrollingNode('n2', [...AUTH, join])
+    for (const [endpointId, options] of [
+      [PUBLIC, {}],
+      ['public-ann--weighted', { weight: 5 }],
+    ]) {
+      await share(second, endpointId, ann, options)
+      await waitForEndpoint(first, 'n2', { endpointId })
+      expect(await getStatus(first, endpointId)).toBe(502)
+    }
+    await expect
+      .poll(async () => JSON.stringify(await first.api.get('listProblems')))
+      .toContain(PUBLIC)
+    await setSharing(second, true)
+    await expect.poll(async () => getStatus(first, PUBLIC)).toBe(200)
+    await share(first, 'public-bob--web', bob)
+    await expect.poll(async () => getStatus(second, 'public-bob--web')).toBe(200)
+  },
+)
 
 test('the queries work through the shared proxy port', async () => {
   const provider = {

@@ -46,47 +46,55 @@ async function open({ port }: HostPort, token: string, path = '/'): Promise<WebS
   return socket.on('error', () => {})
 }
 
-test("piko admin revoke closes and counts the subject's connections on all nodes and workers", async () => {
-  const echo = await startEcho()
-  const pool = await startNodeProcess('n1', [...FLAGS, '--workers=2'])
-  const single = await startMember('n2', [...FLAGS, '--cluster.join', formatHostPort(pool.gossip)])
-  await startAgent(single.addresses.upstream, echo)
-  await startTcpAgent(single.addresses.upstream, echo, { endpointId: 'db' })
-  const token = await signToken(key, { sub: 'eve' })
-  const ends: Promise<unknown>[] = []
-  for (const proxy of [pool.proxy, pool.proxy, single.addresses.proxy]) {
-    for (const path of ['/', '/_piko/v1/tcp/db']) {
-      const socket = await open(proxy, token, path)
-      ends.push(new Promise((resolve) => socket.once('close', resolve)))
+test(
+  "piko admin revoke closes and counts the subject's connections on all nodes and workers",
+  { tags: 'slow' },
+  async () => {
+    const echo = await startEcho()
+    const pool = await startNodeProcess('n1', [...FLAGS, '--workers=2'])
+    const single = await startMember('n2', [
+      ...FLAGS,
+      '--cluster.join',
+      formatHostPort(pool.gossip),
+    ])
+    await startAgent(single.addresses.upstream, echo)
+    await startTcpAgent(single.addresses.upstream, echo, { endpointId: 'db' })
+    const token = await signToken(key, { sub: 'eve' })
+    const ends: Promise<unknown>[] = []
+    for (const proxy of [pool.proxy, pool.proxy, single.addresses.proxy]) {
+      for (const path of ['/', '/_piko/v1/tcp/db']) {
+        const socket = await open(proxy, token, path)
+        ends.push(new Promise((resolve) => socket.once('close', resolve)))
+      }
     }
-  }
-  const session = await connectHttp2(single.addresses.proxy)
-  await eventually(() => expect(session.remoteSettings.enableConnectProtocol).toBe(true))
-  const stream = openStream(session, {
-    ':method': 'CONNECT',
-    ':protocol': 'websocket',
-    ':scheme': 'http',
-    ':path': '/',
-    'sec-websocket-version': '13',
-    authorization: `Bearer ${token}`,
-  })
-  expect((await headOf(stream))[':status']).toBe(200)
-  ends.push(new Promise((resolve) => stream.resume().once('close', resolve)))
-  const other = await open(pool.proxy, await signToken(key, { sub: 'bob' }))
+    const session = await connectHttp2(single.addresses.proxy)
+    await eventually(() => expect(session.remoteSettings.enableConnectProtocol).toBe(true))
+    const stream = openStream(session, {
+      ':method': 'CONNECT',
+      ':protocol': 'websocket',
+      ':scheme': 'http',
+      ':path': '/',
+      'sec-websocket-version': '13',
+      authorization: `Bearer ${token}`,
+    })
+    expect((await headOf(stream))[':status']).toBe(200)
+    ends.push(new Promise((resolve) => stream.resume().once('close', resolve)))
+    const other = await open(pool.proxy, await signToken(key, { sub: 'bob' }))
 
-  const revoke = async (): Promise<unknown> => {
-    const { stdout } = await runPiko(`admin revoke --sub eve ${atNode(single)} --output json`)
-    return JSON.parse(stdout)
-  }
-  const written = { id: 'sub:eve', durable: false, tunnels: 0, streams: 0 }
-  expect(await revoke()).toEqual({ ...written, tcp_connections: 3, websockets: 4 })
-  await Promise.all(ends)
-  await eventually(() => expect(echo.sockets.clients.size).toBe(1))
-  other.send('here')
-  expect(String((await once(other, 'message'))[0])).toBe('here')
-  expect(session.closed || session.destroyed).toBe(false)
-  expect(await revoke()).toEqual({ ...written, tcp_connections: 0, websockets: 0 })
-})
+    const revoke = async (): Promise<unknown> => {
+      const { stdout } = await runPiko(`admin revoke --sub eve ${atNode(single)} --output json`)
+      return JSON.parse(stdout)
+    }
+    const written = { id: 'sub:eve', durable: false, tunnels: 0, streams: 0 }
+    expect(await revoke()).toEqual({ ...written, tcp_connections: 3, websockets: 4 })
+    await Promise.all(ends)
+    await eventually(() => expect(echo.sockets.clients.size).toBe(1))
+    other.send('here')
+    expect(String((await once(other, 'message'))[0])).toBe('here')
+    expect(session.closed || session.destroyed).toBe(false)
+    expect(await revoke()).toEqual({ ...written, tcp_connections: 0, websockets: 0 })
+  },
+)
 
 test.each([
   ['revokeTokens', { body: { sub: 'eve' } }, '401: revoked token', 'unauthorized'],

@@ -210,16 +210,20 @@ test('an upgrade request with Expect: 100-continue is forwarded as an ordinary r
   expect((await client.message()).body.toString()).toBe('hi')
 })
 
-test('the write timeout applies to a client that does not read the response to a declined upgrade', async () => {
-  const serverFlags = ['--proxy.http.write-timeout', '100ms']
-  const { piko, service } = await pikoWithRawService({ serverFlags })
-  const { client, peer } = await opened(piko, service, `${ASK}\r\n`)
-  client.socket.pause()
-  peer.send('HTTP/1.1 200 OK\r\nContent-Length: 40000000\r\n\r\n')
-  peer.send(Buffer.alloc(40_000_000))
-  const exceeded = 'piko_limits_exceeded_total{limit="proxy.http.write_timeout"}'
-  await expect.poll(async () => piko.metric(exceeded)).toBe(1)
-})
+test(
+  'the write timeout applies to a client that does not read the response to a declined upgrade',
+  { tags: 'slow' },
+  async () => {
+    const serverFlags = ['--proxy.http.write-timeout', '100ms']
+    const { piko, service } = await pikoWithRawService({ serverFlags })
+    const { client, peer } = await opened(piko, service, `${ASK}\r\n`)
+    client.socket.pause()
+    peer.send('HTTP/1.1 200 OK\r\nContent-Length: 40000000\r\n\r\n')
+    peer.send(Buffer.alloc(40_000_000))
+    const exceeded = 'piko_limits_exceeded_total{limit="proxy.http.write_timeout"}'
+    await expect.poll(async () => piko.metric(exceeded)).toBe(1)
+  },
+)
 
 test('a service connection on which an upgrade was rejected is not reused for another client', async () => {
   const { piko, service } = await pikoWithRawService()

@@ -126,25 +126,29 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     })
   })
 
-  test('a client that does not read applies backpressure to the service', async () => {
-    const { edge, service } = shared
-    const client = await new TcpRouteClient(edge).opened()
-    const peer = await service.connection()
-    client.socket.pause()
-    const total = 32 * 1024 * 1024
-    peer.send(Buffer.alloc(total, 'x'))
-    // Another connection works meanwhile, and gives the first one time to fill up.
-    const other = await new TcpRouteClient(edge).opened()
-    const echo = await service.connection()
-    for (let i = 1; i <= 50; i++) {
-      echo.send('o')
-      await other.hears('o'.repeat(i))
-    }
-    expect(peer.socket.writableLength).toBeGreaterThan(total / 4)
-    client.socket.resume()
-    while (client.heard.length < total) await client.more()
-    expect(client.heard.length).toBe(total)
-  })
+  test(
+    'a client that does not read applies backpressure to the service',
+    { tags: 'slow' },
+    async () => {
+      const { edge, service } = shared
+      const client = await new TcpRouteClient(edge).opened()
+      const peer = await service.connection()
+      client.socket.pause()
+      const total = 32 * 1024 * 1024
+      peer.send(Buffer.alloc(total, 'x'))
+      // Another connection works meanwhile, and gives the first one time to fill up.
+      const other = await new TcpRouteClient(edge).opened()
+      const echo = await service.connection()
+      for (let i = 1; i <= 50; i++) {
+        echo.send('o')
+        await other.hears('o'.repeat(i))
+      }
+      expect(peer.socket.writableLength).toBeGreaterThan(total / 4)
+      client.socket.resume()
+      while (client.heard.length < total) await client.more()
+      expect(client.heard.length).toBe(total)
+    },
+  )
 
   test('a TCP connection shows in the metrics while open, and is logged when it closes', async () => {
     const { edge, service, agent } = await tcpPiko(placement)
@@ -251,6 +255,7 @@ test('a stopping node does not wait for TCP clients that have disconnected', asy
 test.each(PLACEMENTS)(
   "a stopping node does not wait for a Go Piko agent that keeps a disconnected client's " +
     'stream open (%s)',
+  { tags: 'slow' },
   async (placement) => {
     const flags = ['--grace-period', '5s', '--shutdown.delay', '0s']
     const { edge, owner, agent } = await tcpPiko(placement, [], flags)

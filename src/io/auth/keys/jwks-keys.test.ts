@@ -125,7 +125,7 @@ test('clients with unknown key ids do not prevent other clients from using a new
   const server = await KeyServer.start()
   server.serve({ a: first })
   const { outcome } = await verifierAt(server, { refreshIntervalMs: 1 })
-  expect(await outcome(second, 'x', 'stranger', 'b')).toBe('invalid-token')
+  expect(await outcome(second, 'x', 'attacker', 'b')).toBe('invalid-token')
   server.serve({ a: first, b: second })
   // Too soon for another load, even for another address: the error is retryable.
   await expect.poll(async () => outcome(second, 'b')).toBe('in')

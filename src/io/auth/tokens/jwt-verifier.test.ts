@@ -160,13 +160,13 @@ test('a flood of tokens from one IP is load-shed without blocking other IPs', as
   const flood = await Promise.all(
     Array.from({ length: 400 }, async (_, i) => signToken(other, { sub: `${i}` })),
   )
-  const refused = flood.map(async (token) => outcome(token, 'stranger'))
+  const refused = flood.map(async (token) => outcome(token, 'attacker'))
   const good = ['b', 'c', 'd'].map(async (sub) => outcome(await signToken(signer, { sub }), sub))
   expect(await Promise.all(good)).toEqual(['in', 'in', 'in'])
   const outcomes = await Promise.all(refused)
   expect(new Set(outcomes)).toEqual(new Set(['invalid-token', 'busy']))
   // The queue is empty again.
-  expect(await outcome(await signToken(signer, { sub: 'later' }), 'stranger')).toBe('in')
+  expect(await outcome(await signToken(signer, { sub: 'later' }), 'attacker')).toBe('in')
 })
 
 test('tokens waiting for a key refresh are evicted from the queue in favor of tokens from other IPs', async () => {
@@ -188,7 +188,7 @@ test('tokens waiting for a key refresh are evicted from the queue in favor of to
     Array.from({ length: 256 }, async (_, i) => signToken(other, { sub: `${i}` }, 'strange')),
   )
   const token = await signToken(signer, {}, 'new')
-  const refused = strange.map(async (stranger) => outcome(stranger, 'stranger'))
+  const refused = strange.map(async (unknownToken) => outcome(unknownToken, 'attacker'))
   const good = outcome(token, 'a')
   // The latest token is dropped before there are new keys.
   expect(await refused.at(-1)).toBe('busy')
@@ -216,9 +216,9 @@ test('a key that the JWT library cannot use is skipped and logged once', async (
     createHmacKey('a secret that is long enough for HS256'),
   ])
   const { outcome, logger } = start({ keySource })
-  const stranger = makeSigningKey('HS256')
+  const unknownKey = makeSigningKey('HS256')
   for (const sub of ['a', 'b']) {
-    expect(await outcome(await signToken(stranger, { sub }))).toBe('invalid-token')
+    expect(await outcome(await signToken(unknownKey, { sub }))).toBe('invalid-token')
   }
   expect(logger.entries.map(({ message }) => message)).toEqual([
     'skipping unusable verification key',

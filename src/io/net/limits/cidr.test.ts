@@ -61,28 +61,32 @@ function isMatchedByNode({ address, length }, client) {
   return isIpv4Range === isIpv4Client && list.check(format(client), family(client))
 }
 
-test("sets, NO_PROXY and allowlists agree with Node's BlockList in both address families", () => {
-  const guarded = ['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '::/127', 'fe80::/10']
-  const outcomes = new Set()
-  fc.assert(
-    fc.property(cases, ({ range, client }) => {
-      const expected = isMatchedByNode(range, client)
-      outcomes.add(`${family(range.address)} ${family(client)} ${expected}`)
-      const [cidr, host] = [`${format(range.address)}/${range.length}`, format(client)]
-      expect(new CidrSet([cidr]).includes(host)).toBe(expected)
-      const url = new URL(client.length === 32 ? `http://${host}` : `http://[${host}]`)
-      expect(bypassesProxy(url, cidr)).toBe(expected)
+test(
+  "sets, NO_PROXY and allowlists agree with Node's BlockList in both address families",
+  { tags: 'slow' },
+  () => {
+    const guarded = ['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '::/127', 'fe80::/10']
+    const outcomes = new Set()
+    fc.assert(
+      fc.property(cases, ({ range, client }) => {
+        const expected = isMatchedByNode(range, client)
+        outcomes.add(`${family(range.address)} ${family(client)} ${expected}`)
+        const [cidr, host] = [`${format(range.address)}/${range.length}`, format(client)]
+        expect(new CidrSet([cidr]).includes(host)).toBe(expected)
+        const url = new URL(client.length === 32 ? `http://${host}` : `http://[${host}]`)
+        expect(bypassesProxy(url, cidr)).toBe(expected)
 
-      if (new CidrSet(guarded).includes(host)) return
-      const first = range.address.slice(0, range.length).padEnd(range.address.length, '0')
-      const network = `${format(first)}/${range.length}`
-      const list = new AllowList([first.length === 32 ? `${network}:1` : `[${network}]:1`])
-      expect(list.matches({ host, port: 1 })).toBe(expected)
-    }),
-    { numRuns: 1_000 },
-  )
-  expect(outcomes.size).toBe(8)
-})
+        if (new CidrSet(guarded).includes(host)) return
+        const first = range.address.slice(0, range.length).padEnd(range.address.length, '0')
+        const network = `${format(first)}/${range.length}`
+        const list = new AllowList([first.length === 32 ? `${network}:1` : `[${network}]:1`])
+        expect(list.matches({ host, port: 1 })).toBe(expected)
+      }),
+      { numRuns: 1_000 },
+    )
+    expect(outcomes.size).toBe(8)
+  },
+)
 
 test('exactly the addresses that Node accepts are valid', () => {
   const unit = fc.constantFrom('::', ':', '1', '0', 'fF', '1:2:3:', '1.2.3.4', '.', '%', '%e0', '_')

@@ -19,7 +19,7 @@ skipTestsIf(canRun ? undefined : 'the reset detection tests need Linux and pytho
 const { cert, key } = new TestCa().issue()
 
 /** Accepts one connection. On SIGUSR1, sends "data", runs the given steps and resets it. */
-const PEER = `import signal, socket, ssl, struct, sys
+const PEER = `import signal, socket, struct, sys
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
 steps, *certificate = sys.argv[1:]
 server = socket.create_server(('127.0.0.1', 0))
@@ -27,6 +27,7 @@ print(server.getsockname()[1], flush=True)
 peer = server.accept()[0]
 peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 if certificate:
+  import ssl
   context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
   context.load_cert_chain(*certificate)
   peer = context.wrap_socket(peer, server_side=True)
@@ -70,6 +71,7 @@ test.each([
   ['TLS', 'close_notify', 'closing', 'end'],
 ])(
   'detectResets: %s with %s between data and reset, while %s, gives the data and %s',
+  { tags: 'slow' },
   async (protocol, steps, state, expected) => {
     const isTls = protocol === 'TLS'
     const peer = spawn(python, ['-c', PEER, steps, ...(isTls ? [cert, key] : [])])

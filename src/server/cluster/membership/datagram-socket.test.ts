@@ -78,25 +78,33 @@ test('DatagramSocket: during a flood, reads datagrams from known nodes only', as
   }
 })
 
-test('DatagramSocket: during a flood, accepts replies from an address that the node has sent to', async () => {
-  const node = await openSocket('127.0.0.1')
-  const port = await openPort([])
-  await flood(port.number)
-  for (const text of ['one', 'two']) port.datagrams.send(addressOf(node), Buffer.from(text))
-  const [question] = (await once(node, 'message')) as [Buffer]
-  expect(['one', 'two']).toContain(question.toString())
-  await tell(node, port, 'answer')
-})
+test(
+  'DatagramSocket: during a flood, accepts replies from an address that the node has sent to',
+  { tags: 'slow' },
+  async () => {
+    const node = await openSocket('127.0.0.1')
+    const port = await openPort([])
+    await flood(port.number)
+    for (const text of ['one', 'two']) port.datagrams.send(addressOf(node), Buffer.from(text))
+    const [question] = (await once(node, 'message')) as [Buffer]
+    expect(['one', 'two']).toContain(question.toString())
+    await tell(node, port, 'answer')
+  },
+)
 
-test('DatagramSocket: accepts datagrams from unknown senders again after a flood', async () => {
-  const node = await openSocket('127.0.0.1')
-  const port = await openPort([addressOf(node)])
-  await flood(port.number)
-  await tell(await openSocket('127.0.0.1'), port, 'new here')
-  await flood(port.number)
-  await tell(node, port, 'still here')
-  expect(port.heard).toContain('still here')
-})
+test(
+  'DatagramSocket: accepts datagrams from unknown senders again after a flood',
+  { tags: 'slow' },
+  async () => {
+    const node = await openSocket('127.0.0.1')
+    const port = await openPort([addressOf(node)])
+    await flood(port.number)
+    await tell(await openSocket('127.0.0.1'), port, 'new here')
+    await flood(port.number)
+    await tell(node, port, 'still here')
+    expect(port.heard).toContain('still here')
+  },
+)
 
 test('DatagramSocket: a known node in another address family does not affect the other nodes', async () => {
   const node = await openSocket('127.0.0.1')
@@ -127,10 +135,10 @@ test('DatagramSocket: the bind error names the port that is in use', async () =>
 test('DatagramRateLimiter: above the limit, allows only known addresses until the next second', () => {
   const gate = new DatagramRateLimiter(3, () => ['10.0.0.1:8003'])
   const allowed = (from: string, nowMs: number) => gate.allow(from, nowMs)
-  expect([1, 2, 3, 4].map(() => allowed('stranger', 0))).toEqual([true, true, true, false])
+  expect([1, 2, 3, 4].map(() => allowed('attacker', 0))).toEqual([true, true, true, false])
   expect(allowed('10.0.0.1:8003', 500)).toBe(true)
-  expect(allowed('stranger', 999)).toBe(false)
-  expect(allowed('stranger', 1_000)).toBe(true)
+  expect(allowed('attacker', 999)).toBe(false)
+  expect(allowed('attacker', 1_000)).toBe(true)
 })
 
 test('DatagramRateLimiter: fetches known addresses at most once per second, and only during a flood', () => {

@@ -68,16 +68,20 @@ test('ClusterEvents: IDs are not reused after the whole cluster restarts', async
   expect(new Set(runs.flatMap(({ ids }) => ids.shop.concat(ids.n3))).size).toBe(4)
 })
 
-test('ClusterEvents: IDs are not reused when an evicted node returns', async () => {
-  const { table, events, ids, addPeer } = await startNode('n1')
-  addPeer('n3')
-  for (let round = 0; round < 2; round++) {
-    table.markUnreachable('n3', 0)
-    events.nodeRemoved('n3')
-    table.markReachable('n3')
-  }
-  expect(new Set(ids.n3).size).toBe(5)
-})
+test(
+  'ClusterEvents: IDs are not reused when an evicted node returns',
+  { tags: 'slow' },
+  async () => {
+    const { table, events, ids, addPeer } = await startNode('n1')
+    addPeer('n3')
+    for (let round = 0; round < 2; round++) {
+      table.markUnreachable('n3', 0)
+      events.nodeRemoved('n3')
+      table.markReachable('n3')
+    }
+    expect(new Set(ids.n3).size).toBe(5)
+  },
+)
 
 test('ClusterEvents: IDs are not reused when an evicted endpoint returns', async () => {
   const { ids, setUpstreams } = await startNode('n1')

@@ -57,18 +57,18 @@ async function remembering() {
 
 test('a rate-limited client cannot distinguish a correct cached password from a wrong password', async () => {
   const { users, limit } = await remembering()
-  limit('stranger')
-  expect(await users.check('bob', 'secret', 'stranger')).toBe('limited')
+  limit('attacker')
+  expect(await users.check('bob', 'secret', 'attacker')).toBe('limited')
 })
 
 test('a client rejected by a full hashing queue cannot distinguish a correct cached password from a wrong password', async () => {
   const { users, guess } = await remembering()
-  const guesses = guess('bob', 'stranger', QUEUE_LENGTH_MAX + 1)
-  expect(await users.check('bob', 'secret', 'stranger')).toBe('busy')
+  const guesses = guess('bob', 'attacker', QUEUE_LENGTH_MAX + 1)
+  expect(await users.check('bob', 'secret', 'attacker')).toBe('busy')
   await guesses
 })
 
-test.each(['stranger', 'nat'])(
+test.each(['attacker', 'nat'])(
   'password guesses from %s cannot reveal that a check of the correct password is queued',
   async (from) => {
     const { users, limit, guess } = await remembering()
@@ -85,7 +85,7 @@ test('a logged-in user stays authenticated at a rate-limited IP until that IP se
   await users.check('bob', 'secret', 'home')
   limit('nat')
   await guess('ann', 'nat', 100)
-  await guess('bob', 'stranger', 10)
+  await guess('bob', 'attacker', 10)
   // The same wrong passwords again are no further guesses.
   for (let i = 0; i < 10; i++) await guess('bob', 'nat', FAILED_ATTEMPTS_MAX)
   expect(users.check('bob', 'secret', 'nat')).toBe('same')

@@ -77,15 +77,19 @@ test('WorkerPool: a call to an unresponsive worker times out', async () => {
   await expect(pool.workers.request('metrics', null, 1)).rejects.toMatchObject({ code: 'timeout' })
 })
 
-test('WorkerPool: kills an unresponsive worker when the grace period expires', async () => {
-  // It sends all the time, so it is not frozen.
-  const { pool } = poolOf(beginning('setInterval(() => process.send({ id: 0 }), 100)'))
-  await pool.start(NODE)
-  pool.beginShutdown()
-  const closed = pool.workers.request('close', undefined)
-  pool.abort()
-  expect(await closed).toEqual([])
-})
+test(
+  'WorkerPool: kills an unresponsive worker when the grace period expires',
+  { tags: 'slow' },
+  async () => {
+    // It sends all the time, so it is not frozen.
+    const { pool } = poolOf(beginning('setInterval(() => process.send({ id: 0 }), 100)'))
+    await pool.start(NODE)
+    pool.beginShutdown()
+    const closed = pool.workers.request('close', undefined)
+    pool.abort()
+    expect(await closed).toEqual([])
+  },
+)
 
 test('WorkerPool: redispatches a connection that did not reach its worker', async () => {
   const { pool } = poolOf(`let hasLostOne = false

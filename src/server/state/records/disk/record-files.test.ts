@@ -44,6 +44,7 @@ test.each([0, 250, 251, 500, 501])(
 
 test.each(['snapshot', 'log'])(
   'RecordFiles: a flipped bit in the %s never yields wrong data',
+  { tags: 'slow' },
   async (name) => {
     const { read, [name]: path } = await written()
     const bytes = readFileSync(path)

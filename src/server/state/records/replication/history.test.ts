@@ -68,6 +68,7 @@ const remove = (key: string) => async (node) => void (await node.delete(TENANT, 
 test.each(['ba', 'ab'])(
   'History: starting without peers does not count as a sync, so a deleted record is not ' +
     'resurrected (start order %s)',
+  { tags: 'slow' },
   async (order) => {
     const { run, saved } = await machines()
     await run('abc', put('acme', 'gone'))
@@ -80,15 +81,19 @@ test.each(['ba', 'ab'])(
   },
 )
 
-test('History: a brief sync between two stale nodes does not resurrect a deleted record', async () => {
-  const { run } = await machines()
-  await run('abcd', put('acme', 'gone'))
-  await run('ad', remove('gone'))
-  await run('ad', live(20))
-  await run('bc', put('theirs'))
-  await run('ad', live(20))
-  expect(await run('bca')).toEqual(Array(3).fill('acme,theirs'))
-})
+test(
+  'History: a brief sync between two stale nodes does not resurrect a deleted record',
+  { tags: 'slow' },
+  async () => {
+    const { run } = await machines()
+    await run('abcd', put('acme', 'gone'))
+    await run('ad', remove('gone'))
+    await run('ad', live(20))
+    await run('bc', put('theirs'))
+    await run('ad', live(20))
+    expect(await run('bca')).toEqual(Array(3).fill('acme,theirs'))
+  },
+)
 
 test('History: two nodes that ran separately both keep their writes and deletions when they merge', async () => {
   const { run } = await machines()
@@ -99,55 +104,75 @@ test('History: two nodes that ran separately both keep their writes and deletion
   expect(await run('ab')).toEqual(Array(2).fill('acme,of a,of b'))
 })
 
-test('History: a write made in isolation survives a sync with an up-to-date peer, even when relayed through a new node', async () => {
-  const { run } = await machines()
-  await run('abc', put('gone'))
-  await run('b', put('own'))
-  await run('ac', remove('gone'))
-  await run('ac', live(40))
-  await run('bn')
-  expect(await run('na')).toEqual(['own', 'own'])
-})
+test(
+  'History: a write made in isolation survives a sync with an up-to-date peer, even when relayed through a new node',
+  { tags: 'slow' },
+  async () => {
+    const { run } = await machines()
+    await run('abc', put('gone'))
+    await run('b', put('own'))
+    await run('ac', remove('gone'))
+    await run('ac', live(40))
+    await run('bn')
+    expect(await run('na')).toEqual(['own', 'own'])
+  },
+)
 
-test('History: a write made by two nodes just after a partition survives a later sync with an up-to-date peer', async () => {
-  const { run } = await machines()
-  await run('abcd', put('gone'))
-  await run('bc', put('theirs'))
-  await run('ad', remove('gone'))
-  await run('ad', live(40))
-  expect(await run('bca')).toEqual(Array(3).fill('theirs'))
-})
+test(
+  'History: a write made by two nodes just after a partition survives a later sync with an up-to-date peer',
+  { tags: 'slow' },
+  async () => {
+    const { run } = await machines()
+    await run('abcd', put('gone'))
+    await run('bc', put('theirs'))
+    await run('ad', remove('gone'))
+    await run('ad', live(40))
+    expect(await run('bca')).toEqual(Array(3).fill('theirs'))
+  },
+)
 
-test('History: a write made after a fast clock was corrected is not mistaken for a deleted record', async () => {
-  const { run } = await machines()
-  const rule = kindOf('rule')
-  const options = { kinds: [TENANT, rule] }
-  await run('abc')
-  await run('b', (b) => b.put(rule, 'early', {}), { ...options, clock: { aheadMs: 5 * DAY_MS } })
-  await run('abc', (a) => a.delete(rule, 'early'), options)
-  await run('b', put('own'))
-  await run('ac', live(45))
-  expect(await run('ba')).toEqual(['own', 'own'])
-})
+test(
+  'History: a write made after a fast clock was corrected is not mistaken for a deleted record',
+  { tags: 'slow' },
+  async () => {
+    const { run } = await machines()
+    const rule = kindOf('rule')
+    const options = { kinds: [TENANT, rule] }
+    await run('abc')
+    await run('b', (b) => b.put(rule, 'early', {}), { ...options, clock: { aheadMs: 5 * DAY_MS } })
+    await run('abc', (a) => a.delete(rule, 'early'), options)
+    await run('b', put('own'))
+    await run('ac', live(45))
+    expect(await run('ba')).toEqual(['own', 'own'])
+  },
+)
 
-test('History: a tombstone that arrives late is retained for a node that has since left', async () => {
-  const { run } = await machines()
-  await run('abcd', put('gone'))
-  await run('d', remove('gone'))
-  await run('abc', live(25))
-  await run('abd', live(10))
-  expect(await run('ca')).toEqual(['', ''])
-})
+test(
+  'History: a tombstone that arrives late is retained for a node that has since left',
+  { tags: 'slow' },
+  async () => {
+    const { run } = await machines()
+    await run('abcd', put('gone'))
+    await run('d', remove('gone'))
+    await run('abc', live(25))
+    await run('abd', live(10))
+    expect(await run('ca')).toEqual(['', ''])
+  },
+)
 
-test('History: after a full cluster shutdown, a node that stayed offline longer does not resurrect a deleted record', async () => {
-  const { run, saved } = await machines()
-  await run('abc', put('acme', 'gone'))
-  passTime(40 * DAY_MS)
-  await run('ac', remove('gone'))
-  await run('ac', live(70))
-  expect(await saved('a')).not.toContain('gone')
-  expect(await run('ba')).toEqual(['acme', 'acme'])
-})
+test(
+  'History: after a full cluster shutdown, a node that stayed offline longer does not resurrect a deleted record',
+  { tags: 'slow' },
+  async () => {
+    const { run, saved } = await machines()
+    await run('abc', put('acme', 'gone'))
+    passTime(40 * DAY_MS)
+    await run('ac', remove('gone'))
+    await run('ac', live(70))
+    expect(await saved('a')).not.toContain('gone')
+    expect(await run('ba')).toEqual(['acme', 'acme'])
+  },
+)
 
 test("History: a node that never had peers expires its tombstones and does not cause a peer's records to be dropped", async () => {
   const { run, saved } = await machines()
@@ -159,17 +184,21 @@ test("History: a node that never had peers expires its tombstones and does not c
   expect(await run('ax')).toEqual(['acme,own', 'acme,own'])
 })
 
-test('History: a stale node does not resurrect a deleted record after syncing with a standalone node or a newer cluster', async () => {
-  const { run } = await machines()
-  await run('x')
-  await run('abcd', put('acme', 'gone'))
-  await run('ad', remove('gone'))
-  await run('ad', live(40))
-  await run('mn')
-  await run('bx')
-  await run('cn')
-  expect([await run('ba'), await run('ca')].flat()).toEqual(Array(4).fill('acme'))
-})
+test(
+  'History: a stale node does not resurrect a deleted record after syncing with a standalone node or a newer cluster',
+  { tags: 'slow' },
+  async () => {
+    const { run } = await machines()
+    await run('x')
+    await run('abcd', put('acme', 'gone'))
+    await run('ad', remove('gone'))
+    await run('ad', live(40))
+    await run('mn')
+    await run('bx')
+    await run('cn')
+    expect([await run('ba'), await run('ca')].flat()).toEqual(Array(4).fill('acme'))
+  },
+)
 
 test('isAuthoritativeFor: a node that never had peers cannot prove that a record was deleted', () => {
   const absent = { sinceMs: 1, absence: { fromMs: 2, toMs: 40 * DAY_MS } }

@@ -68,7 +68,10 @@ test.each([
   ['in pages of about 1 MiB', ''],
 ])('RecordSet: transfers a large set completely %s', (_, start) => {
   const from = new RecordSet()
-  for (let i = 0; i < 1_200; i++) put(from, `key ${i}`, { text: 'x'.repeat(60_000) })
+  for (let i = 0; i < 1_200; i++) put(from, `key ${i}`, {})
+  // The records are in bucket order, so the first few buckets grow to about a page each.
+  const large = from.getDiffPage([]).records.slice(0, 100)
+  for (const { key } of large) put(from, key, { text: 'x'.repeat(60_000) })
   const to = new RecordSet()
   const sizes: number[] = []
   for (let page: RecordPage = { records: [], nextBucket: 0 }; page.nextBucket !== undefined;) {
@@ -77,7 +80,7 @@ test.each([
     sizes.push(page.records.length)
   }
   expect(sizes.reduce((sum, size) => sum + size)).toBe(1_200)
-  expect(Math.max(...sizes) <= 18).toBe(start === '')
+  expect(Math.max(...sizes.slice(0, -1)) <= 18).toBe(start === '')
   expect(to.digest).toBe(from.digest)
 })
 
@@ -113,17 +116,21 @@ test("RecordSet: only live records count against a record kind's limit", () => {
   expect(set.liveCount('tenant')).toBe(2)
 })
 
-test('RecordSet: a record kind at its size limit does not block writes of other kinds', () => {
-  const set = new RecordSet()
-  const value = { text: 'x'.repeat(65_000) }
-  const fill = () => {
-    for (let i = 0; i <= KIND_BYTES_MAX / 65_000; i++) put(set, `key ${i}`, value)
-  }
-  expect(fill).toThrow('no room for another tenant')
-  commit(set, { kind: 'revocation', key: 'a', nodeId: 'n', value }, NOW)
-  put(set, 'key 1', undefined)
-  expect(put(set, 'other', value).key).toBe('other')
-})
+test(
+  'RecordSet: a record kind at its size limit does not block writes of other kinds',
+  { tags: 'slow' },
+  () => {
+    const set = new RecordSet()
+    const value = { text: 'x'.repeat(65_000) }
+    const fill = () => {
+      for (let i = 0; i <= KIND_BYTES_MAX / 65_000; i++) put(set, `key ${i}`, value)
+    }
+    expect(fill).toThrow('no room for another tenant')
+    commit(set, { kind: 'revocation', key: 'a', nodeId: 'n', value }, NOW)
+    put(set, 'key 1', undefined)
+    expect(put(set, 'other', value).key).toBe('other')
+  },
+)
 
 test('RecordSet: a write supersedes every version that its node has seen, regardless of the clock', () => {
   const set = new RecordSet()
