@@ -388,6 +388,7 @@ test.each([
   ['forward tcp', FORWARD, forwardTcpConfig],
 ] as const)(
   'each flag and YAML key of piko %s sets the corresponding setting',
+  { tags: 'slow' },
   (_name, table, root) => {
     const rows = new Set(rowsOf(table).map(({ path }) => path))
     const leaves = [...walkLeaves(root)].filter(

@@ -3,7 +3,7 @@
  * files, including new ones, run in `make test-system`.
  */
 export const QUICK_SYSTEM_TESTS = Object.entries({
-  access: ['access-records', 'accounts', 'login-recipes', 'revoked-connections'],
+  access: ['access-records', 'accounts', 'revoked-connections'],
   admin: ['api-events', 'audit', 'durable-records', 'http-admin'],
   agent: ['agent-loss', 'agent-state-directory', 'agent-workers', 'inspector'],
   cli: ['contexts', 'status-output'],

@@ -276,28 +276,32 @@ const requestTextArb = fc
     return lines.join('\r\n')
   })
 
-test("parseRequestHead: Node's parser agrees on every accepted request", async () => {
-  let compared = 0
-  await fc.assert(
-    fc.asyncProperty(requestTextArb, editsArb, fc.nat(40), async (text, edits, size) => {
-      const bytes = bytesOf(damage(text, edits))
-      const ours = ourRequest(bytes)
-      expect(ourRequest(bytes, size + 1)).toEqual(ours)
-      if (ours === undefined) return
-      const whole = textOf(bytes.subarray(0, bytes.length - ours.rest.length))
-      const { seen, code } = await nodeRequests(bytesOf(whole + NEXT_REQUEST))
-      const isTab = code === 'HPE_INVALID_TRANSFER_ENCODING' && isTabBehindCoding(whole)
-      if (NODE_REFUSES_MORE.has(code) || isTab || isFramingInTrailers(code, whole)) return
-      compared += 1
-      expect({ code, count: seen.length }).toEqual({ code: '', count: 2 })
-      expect(seen[0]).toEqual(ours.message)
-      expect(seen[1]?.line).toEqual(['GET', '/next', '1.1'])
-      expect(await nodeRequests(bytesOf(whole + NEXT_REQUEST), true)).toEqual({ seen, code })
-    }),
-    { numRuns: RUNS },
-  )
-  expect(compared).toBeGreaterThan(RUNS / 10)
-})
+test(
+  "parseRequestHead: Node's parser agrees on every accepted request",
+  { tags: 'slow' },
+  async () => {
+    let compared = 0
+    await fc.assert(
+      fc.asyncProperty(requestTextArb, editsArb, fc.nat(40), async (text, edits, size) => {
+        const bytes = bytesOf(damage(text, edits))
+        const ours = ourRequest(bytes)
+        expect(ourRequest(bytes, size + 1)).toEqual(ours)
+        if (ours === undefined) return
+        const whole = textOf(bytes.subarray(0, bytes.length - ours.rest.length))
+        const { seen, code } = await nodeRequests(bytesOf(whole + NEXT_REQUEST))
+        const isTab = code === 'HPE_INVALID_TRANSFER_ENCODING' && isTabBehindCoding(whole)
+        if (NODE_REFUSES_MORE.has(code) || isTab || isFramingInTrailers(code, whole)) return
+        compared += 1
+        expect({ code, count: seen.length }).toEqual({ code: '', count: 2 })
+        expect(seen[0]).toEqual(ours.message)
+        expect(seen[1]?.line).toEqual(['GET', '/next', '1.1'])
+        expect(await nodeRequests(bytesOf(whole + NEXT_REQUEST), true)).toEqual({ seen, code })
+      }),
+      { numRuns: RUNS },
+    )
+    expect(compared).toBeGreaterThan(RUNS / 10)
+  },
+)
 
 const responseTextArb = fc
   .tuple(
@@ -369,49 +373,57 @@ const irregularityArb = fc.constantFrom(
   (text: string) => text.replace(/\r\n[0-9A]\r\n/g, (size) => `${size.slice(0, 3)} \t \r\n`),
 )
 
-test("ResponseReader: agrees with Node's parser on every malformed response that it normalizes", async () => {
-  let compared = 0
-  let alike = 0
-  const methodArb = fc.constantFrom('GET', 'GET', 'HEAD')
-  const oddTextArb = fc
-    .tuple(responseTextArb, irregularityArb, irregularityArb)
-    .map(([text, first, second]) => second(first(text)))
-  await fc.assert(
-    fc.asyncProperty(oddTextArb, editsArb, methodArb, async (text, edits, method) => {
-      const bytes = bytesOf(damage(text, edits))
-      const ours = ourTolerantResponse(bytes, method, bytes.length)
-      for (const size of [1, 7]) expect(ourTolerantResponse(bytes, method, size)).toEqual(ours)
-      if (typeof ours === 'string' || ours.head === undefined) return
-      const { head, body } = ours
-      const framing = responseBodyFraming(head, method)
-      if (framing instanceof HttpViolation) throw new Error(framing.message)
-      const isChunked = framing.kind === 'chunked'
-      const chunks = body === '' ? '' : `${body.length.toString(16)}\r\n${body}\r\n`
-      // The agent always writes HTTP/1.1.
-      const written = (ours.written as string).replace(/^HTTP\/1\.0/, 'HTTP/1.1')
-      const { status, reason, headers } = head
-      const read = parseResponseHead(written.slice(0, -2))
-      expect(read).toMatchObject({ status, reason, minorVersion: 1, headers })
-      const whole = written + (isChunked ? `${chunks}0\r\n\r\n` : body)
-      const { seen, code } = await nodeResponse(bytesOf(whole), method)
-      if (NODE_REFUSES_MORE.has(code) || isTabBehindCoding(whole)) return
-      compared += 1
-      const line = [head.status, head.reason, '1.1']
-      const message = { line, fields: head.headers, body, trailers: [], complete: true }
-      expect({ code, seen }).toEqual({ code: '', seen: message })
-      // In lenient mode Node may still reject the response, but must not parse it differently.
-      const lenient = await nodeResponse(bytes, method, true)
-      if (lenient.code !== '' || lenient.seen === undefined) return
-      if (isTabBehindCoding(textOf(bytes))) return
-      alike += 1
-      expect({ text: textOf(bytes), line: lenient.seen.line[0], body: lenient.seen.body }).toEqual({
-        text: textOf(bytes),
-        line: head.status,
-        body,
-      })
-    }),
-    { numRuns: RUNS },
-  )
-  expect(compared).toBeGreaterThan(RUNS / 10)
-  expect(alike).toBeGreaterThan(RUNS / 30)
-})
+test(
+  "ResponseReader: agrees with Node's parser on every malformed response that it normalizes",
+  { tags: 'slow' },
+  async () => {
+    let compared = 0
+    let alike = 0
+    const methodArb = fc.constantFrom('GET', 'GET', 'HEAD')
+    const oddTextArb = fc
+      .tuple(responseTextArb, irregularityArb, irregularityArb)
+      .map(([text, first, second]) => second(first(text)))
+    await fc.assert(
+      fc.asyncProperty(oddTextArb, editsArb, methodArb, async (text, edits, method) => {
+        const bytes = bytesOf(damage(text, edits))
+        const ours = ourTolerantResponse(bytes, method, bytes.length)
+        for (const size of [1, 7]) expect(ourTolerantResponse(bytes, method, size)).toEqual(ours)
+        if (typeof ours === 'string' || ours.head === undefined) return
+        const { head, body } = ours
+        const framing = responseBodyFraming(head, method)
+        if (framing instanceof HttpViolation) throw new Error(framing.message)
+        const isChunked = framing.kind === 'chunked'
+        const chunks = body === '' ? '' : `${body.length.toString(16)}\r\n${body}\r\n`
+        // The agent always writes HTTP/1.1.
+        const written = (ours.written as string).replace(/^HTTP\/1\.0/, 'HTTP/1.1')
+        const { status, reason, headers } = head
+        const read = parseResponseHead(written.slice(0, -2))
+        expect(read).toMatchObject({ status, reason, minorVersion: 1, headers })
+        const whole = written + (isChunked ? `${chunks}0\r\n\r\n` : body)
+        const { seen, code } = await nodeResponse(bytesOf(whole), method)
+        if (NODE_REFUSES_MORE.has(code) || isTabBehindCoding(whole)) return
+        compared += 1
+        const line = [head.status, head.reason, '1.1']
+        const message = { line, fields: head.headers, body, trailers: [], complete: true }
+        expect({ code, seen }).toEqual({ code: '', seen: message })
+        // In lenient mode Node may still reject the response, but must not parse it differently.
+        const lenient = await nodeResponse(bytes, method, true)
+        if (lenient.code !== '' || lenient.seen === undefined) return
+        if (isTabBehindCoding(textOf(bytes))) return
+        alike += 1
+        expect({
+          text: textOf(bytes),
+          line: lenient.seen.line[0],
+          body: lenient.seen.body,
+        }).toEqual({
+          text: textOf(bytes),
+          line: head.status,
+          body,
+        })
+      }),
+      { numRuns: RUNS },
+    )
+    expect(compared).toBeGreaterThan(RUNS / 10)
+    expect(alike).toBeGreaterThan(RUNS / 30)
+  },
+)

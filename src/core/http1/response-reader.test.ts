@@ -244,7 +244,7 @@ describe('ResponseReader: malformed responses from legacy services', () => {
     ['folded lines', `${OK}A: b\r\n${' c\r\n'.repeat(250_000)}\r\n`, 200],
     ['short lines', `${OK}${'A:\n'.repeat(9_000)}\n`, 200],
     ['an unterminated head', `${OK}${'A:\n'.repeat(400_000)}`, 'head-too-large'],
-  ])('a megabyte of %s is parsed in linear time', (_name, text, expected) => {
+  ])('a megabyte of %s is parsed in linear time', { tags: 'slow' }, (_name, text, expected) => {
     let status: unknown
     const decode = (bytes: Uint8Array, start: number, end: number): string =>
       new TextDecoder('latin1').decode(bytes.subarray(start, end))

@@ -90,17 +90,21 @@ test('one large HPACK-indexed cookie per request is allowed, but many copies of 
   expect(server.cause?.detail).toBe('expansion')
 })
 
-test('a WINDOW_UPDATE per small DATA frame is allowed, but unsolicited WINDOW_UPDATEs are detected as a flood', () => {
-  const server = new ScriptedServer().send(get(1))
-  const stream = server.stream(1)
-  stream.respond(OK, false)
-  const byte = Buffer.alloc(1)
-  for (let i = 0; i < noop; i++) stream.write(byte)
-  server.send(times(noop, frames.windowUpdate(0, 9)), times(noop, frames.windowUpdate(1, 1)))
-  expect(server.cause).toBeUndefined()
-  stream.write(Buffer.alloc(200_000))
-  expect(server.send(times(noop + 99, frames.windowUpdate(1, 1))).cause?.detail).toBe('noop')
-})
+test(
+  'a WINDOW_UPDATE per small DATA frame is allowed, but unsolicited WINDOW_UPDATEs are detected as a flood',
+  { tags: 'slow' },
+  () => {
+    const server = new ScriptedServer().send(get(1))
+    const stream = server.stream(1)
+    stream.respond(OK, false)
+    const byte = Buffer.alloc(1)
+    for (let i = 0; i < noop; i++) stream.write(byte)
+    server.send(times(noop, frames.windowUpdate(0, 9)), times(noop, frames.windowUpdate(1, 1)))
+    expect(server.cause).toBeUndefined()
+    stream.write(Buffer.alloc(200_000))
+    expect(server.send(times(noop + 99, frames.windowUpdate(1, 1))).cause?.detail).toBe('noop')
+  },
+)
 
 test('the queue of unread PING replies is bounded, however slowly the peer sends PINGs', () => {
   const server = new ScriptedServer()
@@ -119,14 +123,18 @@ test('new requests are refused while 1 MiB of response headers is queued on a co
   expect(server.send(get(5)).heard()).toEqual(['5 GET'])
 })
 
-test('small responses queued on a congested transport are counted by their memory use', () => {
-  const server = new ScriptedServer()
-  server.connection.setCongested(true)
-  for (let id = 1; id < 9_000; id += 2) server.send(get(id)).streams.get(id)?.respond(OK, true)
-  expect(server.streams.size).toBeLessThanOrEqual(4_096)
-})
+test(
+  'small responses queued on a congested transport are counted by their memory use',
+  { tags: 'slow' },
+  () => {
+    const server = new ScriptedServer()
+    server.connection.setCongested(true)
+    for (let id = 1; id < 9_000; id += 2) server.send(get(id)).streams.get(id)?.respond(OK, true)
+    expect(server.streams.size).toBeLessThanOrEqual(4_096)
+  },
+)
 
-test('an endless series of 1xx responses is detected as a flood', () => {
+test('an endless series of 1xx responses is detected as a flood', { tags: 'slow' }, () => {
   const client = new ScriptedClient().open()
   client.send(times(noop + 1, frames.head(1, [[':status', '100']])))
   expect(client.cause?.detail).toBe('noop')

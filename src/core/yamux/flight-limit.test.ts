@@ -132,7 +132,7 @@ describe.each([
   { kbits: 10_000, queueMs: 100 },
   { kbits: 10_000, queueMs: 500 },
   { kbits: 4_000, queueMs: 1_000 },
-])('InFlightLimit: with cross traffic in a queue of $queueMs ms', (shape) => {
+])('InFlightLimit: with cross traffic in a queue of $queueMs ms', { tags: 'slow' }, (shape) => {
   test.each([false, true])("keeps TCP's congestion window full (Go-like peer: %s)", (goLike) => {
     const link = new SimulatedLink({ ...shape, rttMs: 30, tcp: 'cubic', goLike })
     new TcpFlow(link.node, link.agent, 'cubic').write(Infinity)
@@ -209,18 +209,22 @@ test('InFlightLimit: small requests and responses trigger no pings', () => {
   expect([link.node.pingsMs, link.agent.pingsMs]).toEqual([[0], [0]])
 })
 
-test('InFlightLimit: small requests that saturate the link do not starve a bulk transfer', () => {
-  const link = new SimulatedLink({ kbits: 100, rttMs: 40 })
-  link.node.pour()
-  link.run(5_000)
-  let answers = 0
-  const ask = (): void => link.node.measureLatency(() => (answers++, ask()))
-  for (let i = 0; i < 250; i++) ask()
-  link.run(10_000)
-  const before = link.agent.receivedBytes - answers
-  link.run(30_000)
-  expect((link.agent.receivedBytes - answers - before) / 30 / 12_500).toBeGreaterThan(0.15)
-})
+test(
+  'InFlightLimit: small requests that saturate the link do not starve a bulk transfer',
+  { tags: 'slow' },
+  () => {
+    const link = new SimulatedLink({ kbits: 100, rttMs: 40 })
+    link.node.pour()
+    link.run(5_000)
+    let answers = 0
+    const ask = (): void => link.node.measureLatency(() => (answers++, ask()))
+    for (let i = 0; i < 250; i++) ask()
+    link.run(10_000)
+    const before = link.agent.receivedBytes - answers
+    link.run(30_000)
+    expect((link.agent.receivedBytes - answers - before) / 30 / 12_500).toBeGreaterThan(0.15)
+  },
+)
 
 test("Session: the receiver keeps the session alive while the sender's pings queue behind its data", () => {
   const link = new SimulatedLink({

@@ -59,17 +59,21 @@ test.each([
   ['a tick comes', (world) => world.pass(1_000)],
   ['the stream ends', (world) => world.peer('WindowUpdate|FIN 2 0')],
   ['the stream is reset', (world) => world.peer('WindowUpdate|RST 2 0')],
-])('Session: coalesces tiny frames for a slow consumer, and flushes them when %s', (_, event) => {
-  const world = new World()
-  const [stream] = world.openAcked()
-  const pieces = []
-  stream.attach({ data: (bytes) => pieces.push(bytes), end() {}, drain() {}, reset() {} })
-  const text = Array.from({ length: 20_000 }, (_unused, i) => i % 7).join('')
-  for (const digit of text) world.peer(`Data 2 ${digit}`)
-  expect(pieces.length).toBeLessThan(1_100)
-  event(world, stream, Buffer.concat(pieces).length)
-  expect(Buffer.concat(pieces).toString()).toBe(text)
-})
+])(
+  'Session: coalesces tiny frames for a slow consumer, and flushes them when %s',
+  { tags: 'slow' },
+  (_, event) => {
+    const world = new World()
+    const [stream] = world.openAcked()
+    const pieces = []
+    stream.attach({ data: (bytes) => pieces.push(bytes), end() {}, drain() {}, reset() {} })
+    const text = Array.from({ length: 20_000 }, (_unused, i) => i % 7).join('')
+    for (const digit of text) world.peer(`Data 2 ${digit}`)
+    expect(pieces.length).toBeLessThan(1_100)
+    event(world, stream, Buffer.concat(pieces).length)
+    expect(Buffer.concat(pieces).toString()).toBe(text)
+  },
+)
 
 test('Session: tolerates up to one window of in-flight data after a stream reset, but treats more as a flood', () => {
   const world = new World()

@@ -25,7 +25,7 @@ function machineAt(base) {
 
 // Each script starts with the file dir/file. The first answer is for a path that root will run
 // later, and may have to create. The second is for a file that root reads now.
-test.skipIf(process.getuid?.() !== 0 || process.platform !== 'linux').for([
+test.for([
   ['true', 'dir/file', [true, true]],
   ['chown 1000 dir/file', 'dir/file', [false, false]],
   ['chown 1000 dir', 'dir/file', [false, false]],
@@ -66,6 +66,7 @@ test.skipIf(process.getuid?.() !== 0 || process.platform !== 'linux').for([
   ['ln -s dir/new link; chmod o+w dir', 'link', [false, false]],
   ['ln -s link link', 'link', [false, false]],
 ])('after "%s", only root can write %s: %j', ([script, name, answers], { skip }) => {
+  skip(process.getuid?.() !== 0 || process.platform !== 'linux', 'needs root on Linux')
   const base = realpathSync(mkdtempSync(join(tmpdir(), 'piko-trust-')))
   onTestFinished(() => rmSync(base, { recursive: true }))
   const setUp = `umask 022; mkdir dir; touch dir/file; ${String(script)}`

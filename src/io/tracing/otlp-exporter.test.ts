@@ -65,6 +65,7 @@ test.each([
   [[500], {}, 'Error: the collector responded with status 500'],
 ])(
   'CollectorClient: response statuses %j with headers %j result in %j',
+  { tags: 'slow' },
   async (statuses, fields, outcome) => {
     const left = [...statuses]
     const sent = await send((_request, response) => response.writeHead(left.shift()!, fields).end())

@@ -85,35 +85,39 @@ test('relayed request and response bodies of any size arrive intact', async () =
   }
 })
 
-test('a slow client applies backpressure to the service through a relay, without blocking other requests', async () => {
-  // The kernel may buffer tens of MiB for each socket on the way, so the limit is far above that.
-  const writtenMax = 256 * 1024 * 1024
-  let written = 0
-  let hasStalled = false
-  const { edge } = await withHttp(async (request, response) => {
-    if (request.url === '/quick') {
-      response.end('quick')
-      return
+test(
+  'a slow client applies backpressure to the service through a relay, without blocking other requests',
+  { tags: 'slow' },
+  async () => {
+    // The kernel may buffer tens of MiB for each socket on the way, so the limit is far above that.
+    const writtenMax = 256 * 1024 * 1024
+    let written = 0
+    let hasStalled = false
+    const { edge } = await withHttp(async (request, response) => {
+      if (request.url === '/quick') {
+        response.end('quick')
+        return
+      }
+      const piece = Buffer.alloc(64 * 1024, 7)
+      for (; written < writtenMax; written += piece.length) {
+        if (hasStalled) break
+        if (!response.write(piece)) await once(response, 'drain')
+      }
+      response.end()
+    })
+    const slow = await responseTo(openRequest(edge.addresses.proxy).end())
+    slow.pause()
+    // The service has stalled once it writes nothing during 20 other requests.
+    while (!hasStalled) {
+      const writtenBefore = written
+      for (let i = 0; i < 20; i++)
+        expect((await send(edge.addresses.proxy, { path: '/quick' })).status).toBe(200)
+      hasStalled = written === writtenBefore
     }
-    const piece = Buffer.alloc(64 * 1024, 7)
-    for (; written < writtenMax; written += piece.length) {
-      if (hasStalled) break
-      if (!response.write(piece)) await once(response, 'drain')
-    }
-    response.end()
-  })
-  const slow = await responseTo(openRequest(edge.addresses.proxy).end())
-  slow.pause()
-  // The service has stalled once it writes nothing during 20 other requests.
-  while (!hasStalled) {
-    const writtenBefore = written
-    for (let i = 0; i < 20; i++)
-      expect((await send(edge.addresses.proxy, { path: '/quick' })).status).toBe(200)
-    hasStalled = written === writtenBefore
-  }
-  expect(written).toBeLessThan(writtenMax)
-  expect((await bodyOf(slow)).length).toBe(written)
-})
+    expect(written).toBeLessThan(writtenMax)
+    expect((await bodyOf(slow)).length).toBe(written)
+  },
+)
 
 test('request and response trailers are relayed', async () => {
   let received: NodeJS.Dict<string> = {}

@@ -136,6 +136,7 @@ test('an upgrade request with a large body is forwarded as an ordinary request',
 
 test.each(['h2c', 'websocket', 'TLS/1.0'])(
   "the client's connection stays usable when the service ignores an upgrade to %s",
+  { tags: 'slow' },
   async (protocol) => {
     const { piko, service } = await pikoWithHttpService((request, response) => {
       response.end(request.url)

@@ -112,26 +112,30 @@ test.each([
   },
 )
 
-test('clients overtake the agents that wait for a TLS handshake on the shared port', async () => {
-  const authority = new TestCa()
-  const { cert, key } = authority.issue({ names: ['DNS:*.example.com'] })
-  const tls = [`--proxy.tls.cert=${cert}`, `--proxy.tls.key=${key}`]
-  const { proxy } = (await startServer([...shared(HOST), ...tls])).addresses
-  const order = []
-  const secureContext = createSecureContext({ ca: authority.pem, ecdhCurve: 'X25519' })
-  const shakeHands = async (kind, options) => {
-    const socket = connect({ ...proxy, servername: HOST, secureContext, ...options })
-    onTestFinished(() => void socket.destroy())
-    await once(socket, 'secureConnect')
-    order.push(kind)
-  }
-  await Promise.all([
-    ...Array.from({ length: 80 }, async () => shakeHands('agent')),
-    shakeHands('client', { servername: 'shop.example.com' }),
-    shakeHands('client', { ALPNProtocols: ['http/1.1'] }),
-  ])
-  expect(order.lastIndexOf('client')).toBeLessThan(40)
-})
+test(
+  'clients overtake the agents that wait for a TLS handshake on the shared port',
+  { tags: 'slow' },
+  async () => {
+    const authority = new TestCa()
+    const { cert, key } = authority.issue({ names: ['DNS:*.example.com'] })
+    const tls = [`--proxy.tls.cert=${cert}`, `--proxy.tls.key=${key}`]
+    const { proxy } = (await startServer([...shared(HOST), ...tls])).addresses
+    const order = []
+    const secureContext = createSecureContext({ ca: authority.pem, ecdhCurve: 'X25519' })
+    const shakeHands = async (kind, options) => {
+      const socket = connect({ ...proxy, servername: HOST, secureContext, ...options })
+      onTestFinished(() => void socket.destroy())
+      await once(socket, 'secureConnect')
+      order.push(kind)
+    }
+    await Promise.all([
+      ...Array.from({ length: 80 }, async () => shakeHands('agent')),
+      shakeHands('client', { servername: 'shop.example.com' }),
+      shakeHands('client', { ALPNProtocols: ['http/1.1'] }),
+    ])
+    expect(order.lastIndexOf('client')).toBeLessThan(40)
+  },
+)
 
 test("listeners on the shared port follow the upstream port's auth and origin rules, and cannot claim its host", async () => {
   const node = await startServer(withFormer('Old.example.com.'))

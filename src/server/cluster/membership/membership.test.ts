@@ -281,24 +281,28 @@ test('Membership: reports a peer as ready for tunnels when it becomes reachable 
   expect([second.statuses['n1'], second.opened]).toEqual(['reachable', 1])
 })
 
-test('Membership: an isolated node detects its isolation before peers mark it unreachable', async () => {
-  const { network, first, second } = await twoMembers()
-  network.isolated.add(first.address)
-  await vi.advanceTimersByTimeAsync(3_500)
-  expect([first.membership.isIsolated, first.statuses['n2']]).toEqual([true, 'reachable'])
-  await vi.advanceTimersByTimeAsync(10_000)
-  expect(second.statuses['n1']).toBe('unreachable')
-  await vi.advanceTimersByTimeAsync(120_000)
-  expect([first.membership.isIsolated, second.membership.isIsolated]).toEqual([true, false])
-  network.isolated.clear()
-  await vi.advanceTimersByTimeAsync(10_000)
-  const both = { n1: 'reachable', n2: 'reachable' }
-  expect([first.membership.isIsolated, first.statuses, second.statuses]).toEqual([
-    false,
-    both,
-    both,
-  ])
-})
+test(
+  'Membership: an isolated node detects its isolation before peers mark it unreachable',
+  { tags: 'slow' },
+  async () => {
+    const { network, first, second } = await twoMembers()
+    network.isolated.add(first.address)
+    await vi.advanceTimersByTimeAsync(3_500)
+    expect([first.membership.isIsolated, first.statuses['n2']]).toEqual([true, 'reachable'])
+    await vi.advanceTimersByTimeAsync(10_000)
+    expect(second.statuses['n1']).toBe('unreachable')
+    await vi.advanceTimersByTimeAsync(120_000)
+    expect([first.membership.isIsolated, second.membership.isIsolated]).toEqual([true, false])
+    network.isolated.clear()
+    await vi.advanceTimersByTimeAsync(10_000)
+    const both = { n1: 'reachable', n2: 'reachable' }
+    expect([first.membership.isIsolated, first.statuses, second.statuses]).toEqual([
+      false,
+      both,
+      both,
+    ])
+  },
+)
 
 test('Membership: the last surviving node does not count as isolated, even if it was isolated earlier', async () => {
   const { network, first, second } = await twoMembers()
