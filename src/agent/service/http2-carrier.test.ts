@@ -529,7 +529,7 @@ test('a dedicated connection is reused unless its last request had trailers', as
 })
 
 test(
-  'at the limit of 128 dedicated connections, further requests that need one share a single overflow connection',
+  'at the limit of 128 dedicated connections, further requests share one overflow connection',
   { tags: 'slow' },
   async () => {
     const { request, service, connectionOf } = await start(SILENT)

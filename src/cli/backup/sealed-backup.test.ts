@@ -21,7 +21,7 @@ function flipped(file: Buffer, at: number): Buffer {
 }
 
 test(
-  'encryptBackup: only the correct passphrase decrypts a backup, and each encryption produces different output',
+  'encryptBackup: only the correct passphrase decrypts a backup, and each output differs',
   { tags: 'slow' },
   async () => {
     expect(await openBackup(FILE, PASSPHRASE.normalize('NFD'))).toEqual(RECORDS)

@@ -91,7 +91,7 @@ test('one large HPACK-indexed cookie per request is allowed, but many copies of 
 })
 
 test(
-  'a WINDOW_UPDATE per small DATA frame is allowed, but unsolicited WINDOW_UPDATEs are detected as a flood',
+  'a WINDOW_UPDATE per small DATA frame is allowed, but unsolicited ones are a flood',
   { tags: 'slow' },
   () => {
     const server = new ScriptedServer().send(get(1))

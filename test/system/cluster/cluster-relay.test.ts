@@ -86,7 +86,7 @@ test('relayed request and response bodies of any size arrive intact', async () =
 })
 
 test(
-  'a slow client applies backpressure to the service through a relay, without blocking other requests',
+  'a slow client applies backpressure through a relay, without blocking other requests',
   { tags: 'slow' },
   async () => {
     // The kernel may buffer tens of MiB for each socket on the way, so the limit is far above that.

@@ -105,7 +105,7 @@ test('History: two nodes that ran separately both keep their writes and deletion
 })
 
 test(
-  'History: a write made in isolation survives a sync with an up-to-date peer, even when relayed through a new node',
+  'History: an isolated write survives a sync with an up-to-date peer, even through a new node',
   { tags: 'slow' },
   async () => {
     const { run } = await machines()
@@ -119,7 +119,7 @@ test(
 )
 
 test(
-  'History: a write made by two nodes just after a partition survives a later sync with an up-to-date peer',
+  'History: a write by two newly partitioned nodes survives a sync with an up-to-date peer',
   { tags: 'slow' },
   async () => {
     const { run } = await machines()
@@ -161,7 +161,7 @@ test(
 )
 
 test(
-  'History: after a full cluster shutdown, a node that stayed offline longer does not resurrect a deleted record',
+  'History: after a full shutdown, the last node to return does not resurrect a deleted record',
   { tags: 'slow' },
   async () => {
     const { run, saved } = await machines()
@@ -185,7 +185,7 @@ test("History: a node that never had peers expires its tombstones and does not c
 })
 
 test(
-  'History: a stale node does not resurrect a deleted record after syncing with a standalone node or a newer cluster',
+  'History: a stale node resurrects nothing after a sync with a standalone node or newer cluster',
   { tags: 'slow' },
   async () => {
     const { run } = await machines()
