@@ -102,7 +102,8 @@ const importCommand = customCommand({
     if (total.restored > 0) context.warn(formatRestoreWarning(flags.overwrite))
     if (total.changed_since + total.deleted_since > 0) {
       const skipped = flags.overwrite
-        ? 'records of deleted tenants were skipped, so that no later tenant inherits their access'
+        ? 'records of deleted tenants and replaced devices were skipped, so that their access ' +
+          'does not return'
         : 'records that were changed or deleted since the backup were skipped; --overwrite ' +
           'restores them'
       context.warn(`piko: warning: ${skipped}\n`)

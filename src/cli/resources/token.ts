@@ -45,7 +45,7 @@ export const COMMANDS: readonly Command[] = [
       'connections and streaming responses that use the tokens, and the command prints how ' +
       "many were closed. --sub also accepts a user's email address or name, and ends that " +
       "user's login sessions. Tokens issued to the subject later remain valid.",
-    examples: ['--sub device-17', '--jti 5f3a --expires-at 2027-01-31T00:00:00Z'],
+    examples: ['--sub billing-service', '--jti 5f3a --expires-at 2027-01-31T00:00:00Z'],
     flags: section({
       jti: text({ ifEmpty: 'harmless', help: 'Token id (the jti claim).' }),
       sub: text({ ifEmpty: 'harmless', help: 'Token subject (the sub claim), or account name.' }),
@@ -86,7 +86,7 @@ export const COMMANDS: readonly Command[] = [
     arguments: '<revocation>',
     summary: 'Undo a revocation',
     description: 'The tokens become valid again until they expire.',
-    examples: ['sub:device-17'],
+    examples: ['sub:billing-service'],
     of: REVOCATIONS,
     route: 'DELETE /tokens/revocations/{id}',
     done: 'revocation %s undone',

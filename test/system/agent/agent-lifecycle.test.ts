@@ -243,6 +243,22 @@ test('a removal survives a restore with overwrite, unless the agent is deleted f
   expect(await askOnce(node, 'pump-1', '', stateDir)).toBe('enrolled')
 })
 
+test("a restore with overwrite does not return a replacement's name to the stolen device", async () => {
+  const [node, stolen, replacement] = [await startEnrollingNode(), makeStateDir(), makeStateDir()]
+  const [{ api }, { records }] = [node, node.server.components]
+  await enrollAt(node.url, 'pump-1', await makeJoinKey(node), stolen)()
+  await api.get('changeAgent', { ...PUMP, body: { listen: ['old'] } })
+  const backup = records.all().filter(({ kind }) => kind.startsWith('agent'))
+  await api.get('removeAgent', PUMP)
+  await api.get('clearAgent', PUMP)
+  await enrollAt(node.url, 'pump-1', await makeJoinKey(node), replacement)()
+  await api.get('changeAgent', { ...PUMP, body: { listen: ['new'] } })
+  await records.restore(backup, true)
+  expect(await askOnce(node, 'pump-1', '', stolen)).not.toBe('enrolled')
+  expect(await askOnce(node, 'pump-1', '', replacement)).toBe('enrolled')
+  expect((await api.get('getAgent', PUMP)).enrollment.listen).toEqual(['new'])
+})
+
 test('the removal of a forgotten agent takes effect even if it arrives after the approval', async () => {
   const [stateDir, node] = [await strayFolder('pump-1'), await startEnrollingNode()]
   const [{ api, url }, { records }] = [node, node.server.components]

@@ -124,6 +124,9 @@ export const AGENT_RECORD = defineRecordKind<AgentRecord>({
     return isValid ? (agent as AgentRecord) : undefined
   },
   budget: 200_000,
+  // The replaced key pair may be on a stolen device.
+  isIrreversible: (backedUp, current) =>
+    current !== undefined && current.publicKey !== backedUp?.publicKey,
   getTenantId,
 })
 
@@ -148,6 +151,8 @@ export const AGENT_CHANGE_RECORD = defineRecordKind<AgentChange>({
     return isValid === true ? (change as AgentChange) : undefined
   },
   budget: AGENT_RECORD.budget,
+  isIrreversible: (backedUp, current) =>
+    current !== undefined && current.enrolledAtMs !== backedUp?.enrolledAtMs,
   getTenantId,
 })
 

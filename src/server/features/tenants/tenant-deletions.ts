@@ -22,7 +22,7 @@ const TENANT_DELETION = defineRecordKind({
   parse: shapeValidator({ atMs: 'integer', tombstone: 'integer', fileRules: 'list' }),
   budget: 250_000,
   revokesAccess: true,
-  isIrreversible: true,
+  isIrreversible: () => true,
 })
 
 /**
@@ -34,7 +34,7 @@ const TENANT_REUSE = defineRecordKind({
   auditedFields: ['atMs'],
   parse: shapeValidator({ atMs: 'integer' }),
   budget: TENANT_DELETION.budget,
-  isIrreversible: true,
+  isIrreversible: () => true,
 })
 
 /** The resolution of a token's `iat` claim. */

@@ -23,8 +23,14 @@ export interface RecordKind<Value extends object> {
   getTenantId?(key: string, value: Value): string
   /** Returns the tenant that a record is about, if `deleteTenantRecords` must not delete it. */
   getSubjectTenantId?(key: string, value: Value): string
-  /** Whether a restore must keep the newer version of a record, even with `overwrite`. */
-  readonly isIrreversible?: boolean
+  /**
+   * Whether a restore must keep the newer version of a record, even with `overwrite`. `current` is
+   * undefined if the record was deleted. The values have not been validated.
+   */
+  isIrreversible?(
+    backedUp: Partial<Value> | undefined,
+    current: Partial<Value> | undefined,
+  ): boolean
   /** Whether a record applies to this tenant ID, and stays when the tenant is deleted. */
   outlivesTenant?(key: string, tenantId: string): boolean
 }

@@ -393,7 +393,8 @@ export class RecordStore {
     if (shouldOverwrite) await this.beginCompareAndSet(LEASE, 'restore')
     const { set, kinds } = this.replica
     const getLimit = (kind: string) => kinds.get(kind)?.kind.budget ?? Number.POSITIVE_INFINITY
-    const isIrreversible = (kind: string) => kinds.get(kind)?.kind.isIrreversible === true
+    const isIrreversible = ({ kind, value }: SharedRecord, current: SharedRecord) =>
+      kinds.get(kind)?.kind.isIrreversible?.(value, current.value) === true
     // Report the skip counts from the first attempt. On a retry, the records that were already
     // written would be counted as unchanged.
     let firstPlan: RestorePlan | undefined

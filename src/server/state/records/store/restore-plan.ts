@@ -18,7 +18,7 @@ interface RestoreTarget {
   readonly nodeId: string
   readonly nowMs: number
   readonly getLimit: (kind: string) => number
-  readonly isIrreversible: (kind: string) => boolean
+  readonly isIrreversible: (backedUp: SharedRecord, current: SharedRecord) => boolean
 }
 
 /**
@@ -43,7 +43,7 @@ export function planRestore(
     const outcome = planRecord(
       record,
       plannedRecord ?? set.latest(kind, key),
-      shouldOverwrite && !target.isIrreversible(kind),
+      shouldOverwrite,
       target,
     )
     if (typeof outcome === 'string') {
@@ -65,13 +65,14 @@ function planRecord(
   record: SharedRecord,
   currentRecord: SharedRecord | undefined,
   shouldOverwrite: boolean,
-  { set, nodeId, nowMs }: RestoreTarget,
+  { set, nodeId, nowMs, isIrreversible }: RestoreTarget,
 ): SharedRecord | SkipReason {
   const { kind, key, value, expiresAtMs, keptUntilMs } = record
   if (Math.min(expiresAtMs ?? Infinity, keptUntilMs ?? Infinity) <= nowMs) return 'expired'
   if (currentRecord === undefined || isNewerThan(record, currentRecord)) return record
   const hasSameValue = JSON.stringify(currentRecord.value) === JSON.stringify(value)
   if (hasSameValue && currentRecord.expiresAtMs === expiresAtMs) return 'unchanged'
-  if (!shouldOverwrite) return currentRecord.value === undefined ? 'deleted' : 'changed'
+  if (!shouldOverwrite || isIrreversible(record, currentRecord))
+    return currentRecord.value === undefined ? 'deleted' : 'changed'
   return set.draft({ kind, key, value, expiresAtMs, nodeId }, nowMs)
 }
