@@ -2,14 +2,17 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test, onTestFinished, vi } from 'vitest'
 import { formatHostPort } from '#std/host-port.ts'
-import { Build } from '../releases/build.ts'
 import { type NodeProcess, startNodeProcess } from '../support/piko/cluster.ts'
 import { startPostgres, whyNoPostgres } from '../support/servers/database-server.ts'
 import { WAIT_TIMEOUT_MS } from '../support/runner/eventually.ts'
 import { HttpService } from '../support/http/http-service.ts'
 import { tryAccess } from '../support/auth/try-access.ts'
 import { ENDPOINT, startAgent } from '../support/piko/piko.ts'
-import { PREVIOUS_RELEASES, whyNoPreviousRelease } from '../support/piko/previous-release.ts'
+import {
+  buildRelease,
+  PREVIOUS_RELEASES,
+  whyNoPreviousRelease,
+} from '../support/piko/previous-release.ts'
 import { repetitions } from '../support/runner/repetitions.ts'
 import { BUNDLE } from '../support/piko/running-program.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
@@ -134,8 +137,7 @@ test.skipIf(whyNoPreviousRelease() !== undefined).each(OLDER)(
   'a rolling upgrade from $version and a rollback keep all records, and the record digests ' +
     'converge',
   async ({ commit }) => {
-    const previous = await Build.of(commit)
-    onTestFinished(() => previous.remove())
+    const previous = await buildRelease(commit)
     const folders = [0, 1, 2].map(() => makeStateDir())
     const nodes = new Map<number, NodeProcess>()
     const revoked: string[] = []

@@ -3,10 +3,9 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { formatHostPort } from '#std/host-port.ts'
-import { Build } from '../releases/build.ts'
 import { releases } from '../releases/releases.ts'
 import { startNodeProcess } from '../support/piko/cluster.ts'
-import { whyNoPreviousRelease } from '../support/piko/previous-release.ts'
+import { buildRelease, whyNoPreviousRelease } from '../support/piko/previous-release.ts'
 import { RawService } from '../support/http/raw-service.ts'
 import { FakeCluster, passTime, ticks } from '../support/fakes/record-cluster.ts'
 import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
@@ -177,8 +176,7 @@ describe.each(releases().filter(({ version }) => version !== '0.1.0'))(
     skipTestsIf(whyNoPreviousRelease())
 
     test('a state directory survives upgrades and downgrades, including records with fractional timestamps', async () => {
-      const build = await Build.of(release.commit)
-      onTestFinished(() => build.remove())
+      const build = await buildRelease(release.commit)
       const flags = [SECRET, `--state-dir=${makeStateDir()}`]
       const old = await startNodeProcess('old', flags, build.program)
       await block(old, 'a', '3599.999712s')

@@ -8,14 +8,13 @@ import { Database } from '#server/state/database/database.ts'
 import type { RecordStore } from '#server/state/records/record-store.ts'
 import { NO_CURSOR, RecordTable } from '#server/state/records/postgres/record-table.ts'
 import { formatHostPort } from '#std/host-port.ts'
-import { Build } from '../releases/build.ts'
 import { releases } from '../releases/releases.ts'
 import { StoredState } from '../releases/stored-state.ts'
 import { startMember, startNodeProcess } from '../support/piko/cluster.ts'
 import { type Postgres, startPostgres, whyNoPostgres } from '../support/servers/database-server.ts'
 import { eventually } from '../support/runner/eventually.ts'
 import { beginServer } from '../support/piko/piko.ts'
-import { whyNoPreviousRelease } from '../support/piko/previous-release.ts'
+import { buildRelease, whyNoPreviousRelease } from '../support/piko/previous-release.ts'
 import { BLOCK, FakeCluster, keysOf } from '../support/fakes/record-cluster.ts'
 import { RecordingLogger } from '../support/piko/recording-logger.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
@@ -344,8 +343,7 @@ test.skipIf(whyNoPreviousRelease())(
   '0.3.0 nodes work on migrated tables alongside this build',
   async () => {
     const { commit } = releases().find(({ version }) => version === '0.3.0')
-    const [postgres, old] = await Promise.all([startPostgres(), Build.of(commit)])
-    onTestFinished(() => old.remove())
+    const [postgres, old] = await Promise.all([startPostgres(), buildRelease(commit)])
     const flags = [`--state-url=${postgres.url}`, `--cluster.secret=${'a'.repeat(32)}`]
     const at = (admin, path: string) => `http://${formatHostPort(admin)}/api/v1/tokens/${path}`
     const revoke = async (admin, jti: string) => {

@@ -1,11 +1,10 @@
-import { afterAll, describe, expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import {
   AGENT_REMOVAL_RECORD,
   getAgentRecord,
   removalKey,
 } from '#server/features/agents/agent-record.ts'
 import { formatHostPort } from '#std/host-port.ts'
-import { Build } from '../releases/build.ts'
 import { releases } from '../releases/releases.ts'
 import { ApiClient } from '../support/admin/api-client.ts'
 import { startNodeProcess } from '../support/piko/cluster.ts'
@@ -17,7 +16,7 @@ import {
   startEnrollingNode,
 } from '../support/piko/enrollment.ts'
 import { eventually } from '../support/runner/eventually.ts'
-import { whyNoPreviousRelease } from '../support/piko/previous-release.ts'
+import { buildRelease, whyNoPreviousRelease } from '../support/piko/previous-release.ts'
 import { atNode, runPiko } from '../support/piko/run-piko.ts'
 import { BUNDLE } from '../support/piko/running-program.ts'
 import { ONLY_IN_TEST_ALL, skipTestsIf } from '../support/runner/skip-tests-if.ts'
@@ -29,10 +28,8 @@ skipTestsIf(whyNoPreviousRelease())
 
 const PUMP = { params: { name: 'pump-1' } }
 
-let oldBuild
 const buildOldRelease = async () =>
-  (oldBuild ??= await Build.of(releases().find(({ version }) => version === '0.3.0').commit))
-afterAll(() => oldBuild?.remove())
+  buildRelease(releases().find(({ version }) => version === '0.3.0').commit)
 
 test('agent updates are rejected while a 0.3.0 node is in the cluster, and a removal on that node overrides later updates', async () => {
   const build = await buildOldRelease()

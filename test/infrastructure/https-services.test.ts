@@ -1,13 +1,12 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { expect, onTestFinished, test } from 'vitest'
-import { Build } from '../releases/build.ts'
+import { expect, test } from 'vitest'
 import { releases } from '../releases/releases.ts'
 import { TestCa } from '../support/tls/certificates.ts'
 import { startNodeProcess } from '../support/piko/cluster.ts'
 import { startNginx, whyNoProgram } from '../support/servers/other-proxies.ts'
 import { ENDPOINT, startNetworkAgent, startServer } from '../support/piko/piko.ts'
-import { whyNoPreviousRelease } from '../support/piko/previous-release.ts'
+import { buildRelease, whyNoPreviousRelease } from '../support/piko/previous-release.ts'
 import { atNode, runPiko } from '../support/piko/run-piko.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import { makeStateDir } from '../support/piko/state-directory.ts'
@@ -62,8 +61,7 @@ test.skipIf(whyNoPreviousRelease() !== undefined)(
   'after a downgrade to 0.3.0, an HTTPS service goes offline instead of being reached in ' +
     'plaintext',
   async () => {
-    const old = await Build.of(releases().find(({ version }) => version === '0.3.0').commit)
-    onTestFinished(() => old.remove())
+    const old = await buildRelease(releases().find(({ version }) => version === '0.3.0').commit)
     const nginx = await startNginx('', ['return 200 plain;'])
     const target = `127.0.0.1:${nginx.port}`
     const flags = [`--state-dir=${makeStateDir()}`]

@@ -1,10 +1,9 @@
 import { writeFileSync } from 'node:fs'
-import { expect, onTestFinished, test } from 'vitest'
-import { Build } from '../releases/build.ts'
+import { expect, test } from 'vitest'
 import { releases } from '../releases/releases.ts'
 import { signToken } from '../support/auth/token-keys.ts'
 import { dialPort, ENDPOINT, settingsFile } from '../support/piko/piko.ts'
-import { whyNoPreviousRelease } from '../support/piko/previous-release.ts'
+import { buildRelease, whyNoPreviousRelease } from '../support/piko/previous-release.ts'
 import { RunningProgram } from '../support/piko/running-program.ts'
 import { expectEcho, NEW_KEY, OLD_KEY, startTenantFixture } from '../support/piko/tenant-fixture.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
@@ -14,8 +13,7 @@ skipTestsIf(whyNoPreviousRelease())
 test.each(releases().filter(({ version }) => ['0.5.0', '0.6.0'].includes(version)))(
   'with a $version forward and agent, only the connection with a new token survives a key removal',
   async ({ commit }) => {
-    const build = await Build.of(commit)
-    onTestFinished(() => build.remove())
+    const build = await buildRelease(commit)
     const { entry, agent, service, trust } = await startTenantFixture()
     await agent.stop()
     const start = (command, { port }, tokenFile) => {

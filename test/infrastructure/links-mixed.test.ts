@@ -1,11 +1,10 @@
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { WebSocket } from 'ws'
-import { Build } from '../releases/build.ts'
 import { releases } from '../releases/releases.ts'
 import { startNodeProcess } from '../support/piko/cluster.ts'
 import { send } from '../support/http/http-client.ts'
 import { linkToken } from '../support/auth/share-links.ts'
-import { whyNoPreviousRelease } from '../support/piko/previous-release.ts'
+import { buildRelease, whyNoPreviousRelease } from '../support/piko/previous-release.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import { makeSigningKey, signToken } from '../support/auth/token-keys.ts'
 
@@ -26,8 +25,7 @@ async function handshake({ port }, path, headers) {
 test.each(releases())(
   "$version rejects a share link's token as a bearer token on every port",
   async ({ commit }) => {
-    const build = await Build.of(commit)
-    onTestFinished(() => build.remove())
+    const build = await buildRelease(commit)
     const key = makeSigningKey('HS256')
     const flags = PORTS.map((port) => `--${port}.auth.hmac-secret-key=${key.verifier}`)
     const { proxy, upstream, admin } = await startNodeProcess('n1', flags, build.program)

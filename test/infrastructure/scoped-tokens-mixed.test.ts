@@ -1,11 +1,10 @@
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { buildScopedAdminClaim } from '#io/auth/tokens/admin-scopes.ts'
-import { Build } from '../releases/build.ts'
 import { releases } from '../releases/releases.ts'
 import { makeSigningKey, signToken } from '../support/auth/token-keys.ts'
 import { tryAccess } from '../support/auth/try-access.ts'
 import { startNodeProcess } from '../support/piko/cluster.ts'
-import { whyNoPreviousRelease } from '../support/piko/previous-release.ts'
+import { buildRelease, whyNoPreviousRelease } from '../support/piko/previous-release.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 skipTestsIf(whyNoPreviousRelease())
@@ -16,8 +15,7 @@ const WITHOUT_SCOPES = new Set(['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0'])
 test.each(releases().filter(({ version }) => WITHOUT_SCOPES.has(version)))(
   '$version rejects a scoped admin token on every port',
   async ({ commit }) => {
-    const build = await Build.of(commit)
-    onTestFinished(() => build.remove())
+    const build = await buildRelease(commit)
     const flags = ['proxy', 'upstream', 'admin'].map(
       (port) => `--${port}.auth.hmac-secret-key=${key.verifier}`,
     )

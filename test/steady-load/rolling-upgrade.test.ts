@@ -1,8 +1,11 @@
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { whyNoHaproxy } from '../long-running/cluster/haproxy.ts'
 import { runUpgrade } from '../long-running/soak/campaign.ts'
-import { Build } from '../releases/build.ts'
-import { PREVIOUS_RELEASES, whyNoPreviousRelease } from '../support/piko/previous-release.ts'
+import {
+  buildRelease,
+  PREVIOUS_RELEASES,
+  whyNoPreviousRelease,
+} from '../support/piko/previous-release.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** A cluster under load is upgraded from an earlier release, node by node, and goes back. */
@@ -12,8 +15,7 @@ skipTestsIf(whyNoHaproxy() ?? whyNoPreviousRelease())
 test.each(PREVIOUS_RELEASES)(
   'a rolling upgrade from $version and a rollback fail no request and duplicate no POST',
   async ({ commit }) => {
-    const previous = await Build.of(commit)
-    onTestFinished(() => previous.remove())
+    const previous = await buildRelease(commit)
     const report = await runUpgrade({
       previous: previous.program,
       rate: 60,

@@ -1,5 +1,8 @@
 import { spawnSync } from 'node:child_process'
-import { ROOT } from '../../releases/build.ts'
+import { existsSync, renameSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { Build, ROOT } from '../../releases/build.ts'
 import { releases } from '../../releases/releases.ts'
 
 /** The releases from which the tests upgrade a cluster: the latest, or all on request. */
@@ -17,4 +20,19 @@ export function whyNoPreviousRelease(): string | undefined {
     return `commit ${commit.slice(0, 12)} is not in this clone${error ? ': no git' : ''}`
   }
   return undefined
+}
+
+/** Builds a release once for all test files. The run removes its temporary directory at the end. */
+export async function buildRelease(commit: string): Promise<{ program: string }> {
+  const folder = join(tmpdir(), `piko-release-${commit}`)
+  if (!existsSync(folder)) {
+    const build = await Build.of(commit)
+    try {
+      renameSync(build.folder, folder)
+    } catch (error) {
+      // Another file may have finished the same build first.
+      if (!existsSync(folder)) throw error
+    }
+  }
+  return { program: join(folder, 'dist/main.js') }
 }

@@ -2,6 +2,11 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node'
 
 /** The slowest test files. */
 const LONG = [
+  'guides/operate-pages',
+  'fault-injection/connection-endings',
+  'fault-injection/cluster-spread',
+  'infrastructure/database-sessions',
+  'guides/wildcard',
   'consumers/install',
   'consumers/consumers',
   'infrastructure/acme-cluster',
