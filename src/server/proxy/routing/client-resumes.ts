@@ -52,6 +52,8 @@ const TRANSITIONS: Record<AccessState, Partial<Record<AccessEvent, AccessState>>
 interface DetachedConnection {
   readonly check: AccessCheck
   readonly connection: ConnectionRef
+  /** The agent's endpoint, which cannot be looked up once a network service is deleted. */
+  readonly endpoint: RouteKey
   /** Aborted by `forget`. */
   readonly signal: AbortSignal
   readonly forget: () => void
@@ -173,8 +175,14 @@ export class ClientResumes {
       controller.abort()
       this.detached.delete(secret)
     }
-    const { signal } = controller
-    const detached: DetachedConnection = { check, connection, signal, forget, state: 'authorized' }
+    const detached: DetachedConnection = {
+      check,
+      connection,
+      endpoint: resumption.findNetwork(check.routeKey),
+      signal: controller.signal,
+      forget,
+      state: 'authorized',
+    }
     const stopWatching = openConnections.watch({
       check,
       onDenied: ({ abortReason }) => {
@@ -206,8 +214,7 @@ export class ClientResumes {
 
   private cancelWithRetries(detached: DetachedConnection): void {
     const { resumption } = this.options
-    const { check, connection, signal, forget } = detached
-    const endpoint = resumption.findNetwork(check.routeKey)
+    const { check, connection, endpoint, signal, forget } = detached
     const searcher: Searcher = {
       isSearching: true,
       attempt: async (attemptSignal) => {
