@@ -17,6 +17,7 @@ export class SkippedTests implements Reporter {
     const byReason = new Map<string, string[]>()
     for (const module of modules) {
       for (const test of module.children.allTests('skipped')) {
+        // Omit tests that only the tag filter skipped, because another make target runs them.
         if (this.tagsFilter === (test.tags.includes('slow') ? '!slow' : 'slow')) continue
         const result = test.result()
         const reason = (result.state === 'skipped' && result.note) || 'no reason is given'

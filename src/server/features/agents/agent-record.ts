@@ -151,6 +151,7 @@ export const AGENT_CHANGE_RECORD = defineRecordKind<AgentChange>({
     return isValid === true ? (change as AgentChange) : undefined
   },
   budget: AGENT_RECORD.budget,
+  // A replacement device keeps its own edits.
   isIrreversible: (backedUp, current) =>
     current !== undefined && current.enrolledAtMs !== backedUp?.enrolledAtMs,
   getTenantId,

@@ -233,9 +233,9 @@ export class ClientResumes {
    * restarts while the agent is offline, and while the caller is resuming its other connections.
    */
   private async runGracePeriod(detached: DetachedConnection): Promise<void> {
-    const { check, signal } = detached
+    const { check, endpoint, signal } = detached
     const { resumption } = this.options
-    const [endpoint, caller] = [resumption.findNetwork(check.routeKey), toCallerKey(check)]
+    const caller = toCallerKey(check)
     for (let sinceMs = performance.now(); performance.now() - sinceMs < RESUME_GRACE_MS;) {
       await SYSTEM_TIMERS.wait(RESUME_GRACE_POLL_MS)
       if (signal.aborted) return
