@@ -34,6 +34,12 @@ const BATCH_BYTES_MAX = 500 * 1024
  */
 const BATCH_RECORDS_MAX = 1_000
 
+/** A backup contains no tombstones, so nodes cannot tell which restored records were deleted. */
+const RESTORE_WARNING =
+  'piko: warning: devices, join keys, tenants, rules and shares that were removed or revoked ' +
+  'after the backup may have been restored; review them, and reapply any revocations and blocks ' +
+  'that the cluster has lost\n'
+
 /**
  * There is no flag for the passphrase itself, because other users on the host can read the command
  * line.
@@ -91,7 +97,9 @@ const importCommand = customCommand({
   flags: section({
     passphraseFile,
     overwrite: flag({
-      help: 'Also restore records that were changed or deleted since the backup.',
+      help:
+        'Also restore records that were changed or deleted since the backup, except devices ' +
+        'that are still revoked or were replaced.',
     }),
   }),
   async run({ config, flags, id: file, context, output }) {
@@ -99,7 +107,7 @@ const importCommand = customCommand({
     const results = await importRecords(config, backup, flags.overwrite)
     const { unknown_kinds: unknownKinds, ...total } = sumResults(results)
     output.written('backup restored', total)
-    if (total.restored > 0) context.warn(formatRestoreWarning(flags.overwrite))
+    if (total.restored > 0) context.warn(RESTORE_WARNING)
     if (total.changed_since + total.deleted_since > 0) {
       const skipped = flags.overwrite
         ? 'records of deleted tenants and replaced devices were skipped, so that their access ' +
@@ -116,19 +124,6 @@ const importCommand = customCommand({
     }
   },
 })
-
-/**
- * Formats the warning that an import can undo deletions. A backup contains no tombstones, so nodes
- * cannot tell which restored records had been deleted.
- */
-function formatRestoreWarning(overwrites: boolean): string {
-  return (
-    'piko: warning: devices, join keys, tenants, rules and shares that were removed or ' +
-    'revoked after the backup ' +
-    `${overwrites ? 'have been restored' : 'may have been restored'}; review them, and ` +
-    'reapply any revocations and blocks that the cluster has lost\n'
-  )
-}
 
 function readPassphrase(file: string, context: CommandContext): string {
   const content = file === '' ? { text: context.env[PASSPHRASE_VARIABLE] ?? '' } : readText(file)

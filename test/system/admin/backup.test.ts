@@ -99,7 +99,7 @@ test('an import keeps changes and deletions made since the backup, unless --over
 
   expect(await piko(node, `admin import ${file} --overwrite`)).toEqual({
     code: 0,
-    stderr: expect.stringMatching(/^piko: warning: .* after the backup have been restored;.*\n$/),
+    stderr: expect.stringMatching(/^piko: warning: .* may have been restored;.*\n$/),
     result: { ...NOTHING, restored: 2, unchanged: 1, expired: 1, durable: true },
   })
   await node.stop()
