@@ -259,6 +259,27 @@ test("a restore with overwrite does not return a replacement's name to the stole
   expect((await api.get('getAgent', PUMP)).enrollment.listen).toEqual(['new'])
 })
 
+test.each(['replacement', 'stolen'])(
+  'after a restore, approving by fingerprint admits only the replacement if the %s device asks first',
+  async (first) => {
+    const dirs = { stolen: await strayFolder('pump-1'), replacement: await strayFolder('pump-1') }
+    const [node, other] = [await startEnrollingNode(), await startEnrollingNode()]
+    await Promise.all([makeJoinKey(node), makeJoinKey(other)])
+    const [fingerprint] = /[\da-f]{32}/.exec(await askOnce(other, 'pump-1', '', dirs.replacement))
+    const ask = async (device) => askOnce(node, 'pump-1', '', dirs[device])
+    const run = async (line) => (await runPiko(`device ${line} ${atNode(node)}`)).code
+    const approve = `approve pump-1 --key-fingerprint ${fingerprint}`
+    const steps = first === 'stolen' ? { [approve]: 1, 'revoke pump-1': 0, 'delete pump-1': 0 } : {}
+    await ask(first)
+    for (const [line, code] of Object.entries(steps)) expect(await run(line)).toBe(code)
+    await ask('stolen')
+    await ask('replacement')
+    expect(await run(approve)).toBe(0)
+    expect(await ask('replacement')).toBe('enrolled')
+    expect(await ask('stolen')).toMatch('this key pair is not enrolled')
+  },
+)
+
 test('the removal of a forgotten agent takes effect even if it arrives after the approval', async () => {
   const [stateDir, node] = [await strayFolder('pump-1'), await startEnrollingNode()]
   const [{ api, url }, { records }] = [node, node.server.components]
