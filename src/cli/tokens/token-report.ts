@@ -1,5 +1,6 @@
 import { createPublicKey, type KeyObject } from 'node:crypto'
 import { compactVerify, decodeJwt, decodeProtectedHeader, type JWTPayload } from 'jose'
+import { normalizeClaimCase } from '#io/auth/tokens/claim-case.ts'
 import { readGrant } from '#io/auth/tokens/grant.ts'
 import { parseJwks } from '#io/auth/keys/jwks-document.ts'
 import { formatKeyFingerprint } from '#io/auth/keys/key-fingerprint.ts'
@@ -32,16 +33,17 @@ export async function reportToken(
 ): Promise<TokenReport> {
   const { header, claims } = decode(token)
   const { alg = '', kid } = header
-  const { iat } = claims
+  const normalizedClaims: JWTPayload = normalizeClaimCase(claims)
+  const { iat, exp } = normalizedClaims
   const signer = keyText === '' ? undefined : await findSigner(token, { alg, keyText })
   return {
     algorithm: alg,
     ...(kid !== undefined && { key_id: kid }),
-    state: getTokenState(claims, nowMs),
+    state: getTokenState(normalizedClaims, nowMs),
     signature: keyText === '' ? 'not checked' : signer === undefined ? 'invalid' : 'valid',
     ...(signer !== undefined && { key_fingerprint: formatKeyFingerprint(hashKey(signer)) }),
     ...(iat !== undefined && { issued_at: formatClaimTime(iat) }),
-    expires_at: claims.exp === undefined ? 'never' : formatClaimTime(claims.exp),
+    expires_at: exp === undefined ? 'never' : formatClaimTime(exp),
     claims,
   }
 }

@@ -70,6 +70,26 @@ test('a token is rejected before `nbf` and accepted from then on', async () => {
   expect(await outcome(token)).toBe('in')
 })
 
+test.each([
+  [{ piko: { Endpoints: ['a'] } }, { listen: ['a'], connect: ['a'] }],
+  [{ Piko: { ENDPOINTS: ['a'] } }, { listen: ['a'], connect: ['a'] }],
+  [{ piko: { endpoints: null, Endpoints: ['a'] } }, { connect: ['a'] }],
+  [{ piko: { endpoints: ['a'], Endpoints: ['*'] } }, { connect: ['a'] }],
+  [{ piko: { endpoints: ['a'] }, Piko: { connect: ['*'] } }, { connect: ['a'] }],
+  [{ piko: { Listen: ['a'], Tenant_ID: 't' } }, { listen: ['a'], connect: [], tenantId: 't' }],
+  [{ piko: { Connect: ['a'], Targets: [] } }, { listen: [], connect: ['a'], targets: [] }],
+  [{ piko: { Admin: 'write', Hosts: ['a.test'] } }, { admin: undefined, hosts: [] }],
+  [{ Piko: { admin: 'write', hosts: ['a.test'] } }, { admin: undefined, hosts: [] }],
+  [{ Piko: ['a'] }, { refused: 'invalid-token' }],
+  [{ Exp: NOW_S + 1, Nbf: NOW_S }, { expiresAtMs: (NOW_S + 1) * 1_000 }],
+  [{ Exp: NOW_S }, { refused: 'expired-token' }],
+  [{ Exp: 'tomorrow' }, { refused: 'invalid-token' }],
+  [{ Nbf: NOW_S + 1 }, { refused: 'early-token' }],
+])('only the restrictions in %j apply regardless of case', async (claims, verdict) => {
+  const token = await signToken(signer, { exp: undefined, ...claims })
+  expect(await start().verifier.verify(token, 'a')).toMatchObject(verdict)
+})
+
 test('cached tokens are verified again after the keys change', async () => {
   const { outcome, keys } = start()
   const token = await signToken(signer)

@@ -5,6 +5,7 @@ import { describeError, errorCode } from '#std/errors.ts'
 import type { Denied, RefusalReason } from '../gates/denial.ts'
 import { FairQueue } from '#std/fair-queue.ts'
 import { isScopedAdminToken, SCOPED_TOKEN_FORMAT_HINT } from './admin-scopes.ts'
+import { normalizeClaimCase } from './claim-case.ts'
 import { type Claims, formatClaimTime } from './claims.ts'
 import { type Grant, type GrantContext, readGrant } from './grant.ts'
 import type { KeySource, RefreshOutcome } from '../keys/key-source.ts'
@@ -253,11 +254,11 @@ export class JwtVerifier {
         ...(issuer !== '' && { issuer: typeof issuer === 'string' ? issuer : issuer() }),
         ...(read !== undefined && { requiredClaims: ['exp'] }),
       })
+      if (read === undefined) return this.readOwnGrant(payload, context, nowMs)
       // Reject share links from third-party issuers: older releases ignore the `piko` claim in
       // these tokens and would accept them as bearer tokens.
-      if (read !== undefined && isShareLink(payload)) return THIRD_PARTY_SHARE_LINK_DENIAL
-      const verdict = read?.(payload, context, protectedHeader) ?? readGrant(payload, context)
-      return verdict ?? denyClaim('piko', payload, this.options, nowMs)
+      if (isShareLink(payload)) return THIRD_PARTY_SHARE_LINK_DENIAL
+      return read(payload, context, protectedHeader)
     } catch (error) {
       if (!isClaimError(error))
         return errorToVerdict(error) ?? this.skipUnusableKey(verificationKey, error)
@@ -266,6 +267,17 @@ export class JwtVerifier {
       const grant = read(error.payload, context, jose.decodeProtectedHeader(token))
       return 'refused' in grant ? denial : { ...denial, expiredToken: grant }
     }
+  }
+
+  /** Checks `exp` and `nbf` again, because the library knows only their lowercase names. */
+  private readOwnGrant(payload: Claims, context: GrantContext, nowMs: number): Verdict {
+    const claims = normalizeClaimCase(payload)
+    const { exp = Number.POSITIVE_INFINITY, nbf = 0 } = claims
+    const { leewayMs = 0 } = context
+    const deny = (name: string): Denied => denyClaim(name, claims, this.options, nowMs)
+    if (typeof exp !== 'number' || exp * 1_000 + leewayMs <= nowMs) return deny('exp')
+    if (typeof nbf !== 'number' || nbf * 1_000 - leewayMs > nowMs) return deny('nbf')
+    return readGrant(claims, context) ?? deny('piko')
   }
 
   /**
