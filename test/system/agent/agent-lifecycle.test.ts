@@ -260,7 +260,7 @@ test("a restore with overwrite does not return a replacement's name to the stole
 })
 
 test.each(['replacement', 'stolen'])(
-  'after a restore, approving by fingerprint admits only the replacement if the %s device asks first',
+  'after a restore, only the replacement is approved if the %s device asks first',
   async (first) => {
     const dirs = { stolen: await strayFolder('pump-1'), replacement: await strayFolder('pump-1') }
     const [node, other] = [await startEnrollingNode(), await startEnrollingNode()]
