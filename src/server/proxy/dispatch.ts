@@ -240,7 +240,11 @@ export class ProxyDispatcher {
   ): void {
     const { routes, queue } = this.options
     const client = routes.resolveClient(clientRequest.socket, request.headers)
-    if (queue.tryAdmit()) return this.decide(clientRequest, request, client, forward)
+    if (queue.tryAdmit()) {
+      const sinceMs = performance.now()
+      this.decide(clientRequest, request, client, forward)
+      return queue.charge(sinceMs)
+    }
     const start = this.decide.bind(this, clientRequest, request, client, forward)
     queue.add(clientRequest, request, client.clientIp, start)
   }

@@ -11,6 +11,7 @@ import {
   RequestQueue,
   REQUESTS_PER_ITERATION,
   SHORT_LIMIT,
+  START_MS_PER_ITERATION,
 } from './request-queue.ts'
 
 const REFUSAL = /^HTTP\/1\.1 503 .*Retry-After: 5\r\n.*the node is overloaded/s
@@ -63,7 +64,7 @@ async function setUp(limitBytes = 2 ** 30) {
     expect(memory.bytes).toBe(0)
     return started
   }
-  return { queue, overload, send, serve }
+  return { queue, overload, send, serve, batches }
 }
 
 test('RequestQueue: admits one batch per iteration, or everything without load shedding', async () => {
@@ -117,7 +118,7 @@ test('RequestQueue: refuses the oldest request at the limit, and keeps its conne
 const BUSY = { host: 'acme.example.com', endpointId: 'busy', headers: [] }
 
 /** Queues HTTP/2 requests, whose connection plays no part in the queue. */
-function addStreams(queue, length, destination = {}) {
+function addStreams(queue, length, destination = {}, start = () => {}) {
   const request = { protocol: 'HTTP/2.0', method: 'GET', target: '/', ...BUSY, ...destination }
   return Array.from({ length }, () => {
     const stream = {
@@ -125,7 +126,7 @@ function addStreams(queue, length, destination = {}) {
       response: { attach: () => {}, sendReply: () => (stream.isRefused = true) },
       begin: (handler) => (stream.giveUp = handler.onClientDone),
     }
-    queue.add(stream, request, '192.0.2.1', () => {})
+    queue.add(stream, request, '192.0.2.1', start)
     return stream
   })
 }
@@ -149,4 +150,21 @@ test.each([
     { headers: ['X-Piko-Tenant-Id', 'globex'] },
   ])
     expect(addStreams(queue, 20, quiet).filter(({ isRefused }) => isRefused)).toEqual([])
+})
+
+test('RequestQueue: starts fewer requests per iteration if they are slow to start', async () => {
+  const { queue, batches, serve } = await setUp()
+  const start = vi.fn(() => vi.advanceTimersByTime(START_MS_PER_ITERATION / 3))
+  while (queue.tryAdmit()) {
+    const sinceMs = performance.now()
+    start()
+    queue.charge(sinceMs)
+  }
+  expect(start).toHaveBeenCalledTimes(3)
+  addStreams(queue, 20, {}, start)
+  batches.shift()()
+  expect(start).toHaveBeenCalledTimes(6)
+  serve()
+  expect(start).toHaveBeenCalledTimes(23)
+  expect(queue.tryAdmit()).toBe(true)
 })

@@ -17,6 +17,12 @@ import type { RefusedRequests } from './refused-requests.ts'
 /** Enough to share each tunnel write among many requests, but only milliseconds of work. */
 export const REQUESTS_PER_ITERATION = 64
 
+/**
+ * The time per iteration for starting requests. A request takes several iterations, so on a slow
+ * CPU, full batches would make even the requests that never waited here miss their deadlines.
+ */
+export const START_MS_PER_ITERATION = 3
+
 export const QUEUE_TIMEOUT_MS = 30_000
 
 /** The queue may hold this fraction of the process's memory, up to QUEUE_BYTES_MAX. */
@@ -87,12 +93,20 @@ export class RequestQueue {
         this.enforceLimits()
         runBatch()
       })
-    this.queue = new PacedQueue(start, schedule, { size: REQUESTS_PER_ITERATION, gatherMsMax: 0 })
+    this.queue = new PacedQueue(start, schedule, {
+      size: REQUESTS_PER_ITERATION,
+      workMsMax: START_MS_PER_ITERATION,
+      gatherMsMax: 0,
+    })
   }
 
-  /** Returns true if a new request may start now. Otherwise, call `add`. */
+  /** Returns true if a new request may start now, followed by `charge`. Otherwise, call `add`. */
   tryAdmit(): boolean {
     return !this.options.overload.isSheddingEnabled || this.queue.tryAdmit()
+  }
+
+  charge(sinceMs: number): void {
+    this.queue.charge(sinceMs)
   }
 
   /** Whether `shedStream` may refuse a request at present. */

@@ -2,6 +2,8 @@ import { OverloadQueue, type QueueEntry } from '#std/overload-queue.ts'
 
 export interface BatchLimits {
   readonly size: number
+  /** A batch also ends once its items have taken this long, since their cost varies widely. */
+  readonly workMsMax?: number
   /** A batch is no longer held once its first item has waited this long. */
   readonly gatherMsMax: number
 }
@@ -33,6 +35,7 @@ export class PacedQueue<Item> {
   private readonly limits: BatchLimits
   private readonly queue = new OverloadQueue<Item>()
   private batchCount = 0
+  private batchWorkMs = 0
   private isScheduled = false
   private isGathering = false
   private gatherUntilMs = 0
@@ -65,11 +68,17 @@ export class PacedQueue<Item> {
 
   /** Returns true if the current batch has room for an item that the caller handles itself. */
   tryAdmit(): boolean {
-    if (this.batchCount >= this.limits.size || this.queue.size > 0) return false
+    if (this.isBatchFilledTo(1) || this.queue.size > 0) return false
     this.batchCount += 1
     // A batch lasts until it is half full, so that light traffic rarely schedules a callback.
-    if (2 * this.batchCount >= this.limits.size) this.scheduleBatch()
+    if (this.isBatchFilledTo(0.5)) this.scheduleBatch()
     return true
+  }
+
+  /** Counts the time that the caller spent on an admitted item towards `workMsMax`. */
+  charge(sinceMs: number): void {
+    this.batchWorkMs += performance.now() - sinceMs
+    if (this.isBatchFilledTo(0.5)) this.scheduleBatch()
   }
 
   /** Queues the item for a later batch. See `OverloadQueue.add`. */
@@ -103,6 +112,11 @@ export class PacedQueue<Item> {
     this.queue.remove(entry)
   }
 
+  private isBatchFilledTo(fraction: number): boolean {
+    const { size, workMsMax = Infinity } = this.limits
+    return this.batchCount >= fraction * size || this.batchWorkMs >= fraction * workMsMax
+  }
+
   private scheduleBatch(): void {
     if (this.isScheduled) return
     this.isScheduled = true
@@ -114,11 +128,14 @@ export class PacedQueue<Item> {
       this.isGathering = false
       if (performance.now() < this.gatherUntilMs) return this.schedule(this.runBatch)
     }
-    const { queue, limits } = this
+    const { queue } = this
     const nowMs = performance.now()
-    for (this.batchCount = 0; this.batchCount < limits.size && queue.size > 0;) {
+    this.batchCount = 0
+    this.batchWorkMs = 0
+    while (queue.size > 0 && !this.isBatchFilledTo(1)) {
       this.batchCount += 1
       this.handleItem(queue.take(nowMs) as Item)
+      this.batchWorkMs = performance.now() - nowMs
     }
     this.isScheduled = this.batchCount > 0
     if (this.isScheduled) this.schedule(this.runBatch)
