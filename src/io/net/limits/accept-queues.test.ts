@@ -65,7 +65,7 @@ test.each([
 })
 
 test.runIf(process.platform === 'linux').each([
-  ['clients', {}, [SHORT_BACKLOG, BACKLOG]],
+  ['clients', {}, [SHORT_BACKLOG.lengthMax, BACKLOG]],
   ['agents', { agents: 'all' }, []],
   ['clients, without load shedding,', { isSheddingEnabled: false }, []],
 ])('AcceptQueues: the listen backlog when %s give up in a flood', async (_, options, lengths) => {
@@ -77,6 +77,7 @@ test.runIf(process.platform === 'linux').each([
   client.end()
   await once(socket, 'close')
   overload.isFlooded = false
+  vi.advanceTimersByTime(60_000)
   await dial('later')
   expect(listen.mock.calls.flat()).toEqual(lengths)
   expect(listen.mock.results.map(({ value }) => value)).toEqual(lengths.map(() => 0))

@@ -58,7 +58,8 @@ export class AcceptQueues {
   }
 
   add(socket: Socket, agents: 'all' | HelloFilter | undefined): void {
-    if (!this.overload.isFlooded) this.backlog.restore()
+    this.backlog.onAccepted()
+    if (!this.overload.isFlooded) this.backlog.grow()
     if (agents === 'all') return this.hold(socket, this.agents)
     if (agents?.isActive() !== true) return this.hold(socket, this.clients)
     peekClientHello(socket, HELLO_TIMEOUT_MS, (hello) =>
