@@ -4,6 +4,7 @@ import * as https from 'node:https'
 import { text } from 'node:stream/consumers'
 import { expect, vi } from 'vitest'
 import { SLOWLY } from '../procedures/operator-shell.ts'
+import { deleteStaleConntrackEntries } from './cluster.ts'
 import type { KubernetesShell } from './kubernetes-shell.ts'
 
 /** The proxy Service, when it has no TLS. */
@@ -30,6 +31,7 @@ export async function underLoad(
   [what, action]: readonly [string, () => Promise<unknown>],
   extraRequests = 0,
 ): Promise<void> {
+  deleteStaleConntrackEntries()
   const failures: string[] = []
   const sent: Promise<void>[] = []
   const send = async (client: () => Promise<string>, index: number) => {

@@ -1,8 +1,9 @@
+import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import * as http from 'node:http'
 import { join } from 'node:path'
-import { onTestFailed, onTestFinished } from 'vitest'
+import { expect, onTestFailed, onTestFinished } from 'vitest'
 import { SLOWLY } from '../procedures/operator-shell.ts'
 import { Pebble } from '../support/tls/pebble.ts'
 import { KubernetesShell } from './kubernetes-shell.ts'
@@ -119,4 +120,14 @@ export async function trustCa(shell: KubernetesShell, file: string): Promise<voi
     extraVolumes: [{ name: 'ca', configMap: { name: 'ca' } }],
     extraVolumeMounts: [{ name: 'ca', mountPath: '/etc/ca' }],
   })
+}
+
+/**
+ * An attempt to reach the load balancer while it has no pods leaves a conntrack entry without DNAT.
+ * For two minutes, a connection that draws the same source port then fails with EHOSTUNREACH.
+ */
+export function deleteStaleConntrackEntries(): void {
+  // The exit code is 1 if there are none.
+  const { stderr } = spawnSync('conntrack', ['--delete', '--reply-src', BALANCER])
+  expect(String(stderr)).toContain('flow entries have been deleted')
 }
