@@ -116,6 +116,7 @@ test('an agent reload adds, changes and removes listeners without failing reques
     await program.line(new RegExp(`"msg":"upstream connected","endpoint-id":"${id}"`))
   }
   const loads = [startLoad(proxyPort, 'stays'), startLoad(proxyPort, 'moves')]
+  await program.line(/"subsystem":"proxy.access".*"status":200.*"endpoint":"moves"/)
 
   replace(agentFile, agentYaml({ stays: one.port, moves: two.port, comes: two.port }))
   await program.line(/"msg":"upstream connected","endpoint-id":"comes"/)
