@@ -4,7 +4,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { BACKLOG } from '../socket/listen.ts'
 import { GROWTH_INTERVAL_MS, ListenBacklog, RATE_SAMPLE_SIZE } from './listen-backlog.ts'
 
-const linuxTest = test.runIf(process.platform === 'linux')
+const IS_LINUX = process.platform === 'linux'
 
 async function floodAt(acceptsPerSecond) {
   vi.useFakeTimers({ toFake: ['performance'] })
@@ -22,7 +22,7 @@ async function floodAt(acceptsPerSecond) {
   return { backlog, getLength: () => listen.mock.lastCall[0] }
 }
 
-linuxTest.each([
+test.runIf(IS_LINUX).each([
   [10, 16],
   [200, 50],
   [1_000, 128],
@@ -30,7 +30,7 @@ linuxTest.each([
   expect((await floodAt(rate)).getLength()).toBe(length)
 })
 
-linuxTest('ListenBacklog: grows back gradually', async () => {
+test.runIf(IS_LINUX)('ListenBacklog: grows back gradually', async () => {
   const { backlog, getLength } = await floodAt(200)
   const lengths = [0.5, 0.5, 2, 100_000].map((intervals) => {
     vi.advanceTimersByTime(intervals * GROWTH_INTERVAL_MS)
