@@ -29,7 +29,12 @@ async function clusterWithAgent() {
   onTestFinished(async () => service.close())
   const upstreams = await startBalancer(() => nodes.map(({ addresses }) => addresses.upstream))
   await startAgent(upstreams, service, { flags: ['--connect.tunnels=2'] })
-  return { nodes, api: new ApiClient(nodes[0]) }
+  const api = new ApiClient(nodes[0])
+  await expect.poll(async () => (await api.get<Listing>('listTunnels')).tunnels.length).toBe(2)
+  // The listing asks each node directly, but routes spread by gossip, which takes longer.
+  for (const { addresses } of nodes)
+    await expect.poll(async () => (await send(addresses.proxy)).status).toBe(200)
+  return { nodes, api }
 }
 
 /** Sends requests to a node, four at a time, until it is stopped. Returns what failed. */
@@ -61,7 +66,6 @@ test("drain moves a node's tunnels away and undrain makes it ready again, withou
   const { nodes, api } = await clusterWithAgent()
   const tunnelsOf = async (node: string) =>
     (await api.get<Listing>('listTunnels', { query: { node } })).tunnels.length
-  await expect.poll(async () => (await api.get<Listing>('listTunnels')).tunnels.length).toBe(2)
   const { tunnels } = await api.get<Listing>('listTunnels')
   const id = tunnels.find(({ node_id: node }) => node !== 'n1')?.node_id ?? ''
   const drained = nodes.find((node) => node.id === id) as ClusterMember
@@ -104,7 +108,6 @@ test('undrain is rejected for a node that is shutting down', async () => {
 
 test('disconnecting a tunnel makes the agent open a new one, without failing a request', async () => {
   const { nodes, api } = await clusterWithAgent()
-  await expect.poll(async () => (await api.get<Listing>('listTunnels')).tunnels.length).toBe(2)
   const clients = load(nodes[0])
   const [tunnel] = (await api.get<Listing>('listTunnels')).tunnels
   const params = { id: tunnel?.id ?? '' }
