@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { startBalancer } from '../../support/piko/cluster.ts'
+import { countDials } from '../../support/piko/counted-connections.ts'
 import { enrollAt, makeJoinKey, startEnrollingNode } from '../../support/piko/enrollment.ts'
 import { startAgent } from '../../support/piko/piko.ts'
 import { listenOn } from '../../support/piko/sdk.ts'
@@ -9,27 +9,18 @@ import { makeStateDir } from '../../support/piko/state-directory.ts'
 
 const PUMP = { params: { name: 'pump-1' } }
 
-async function countConnections(address) {
-  const counter = { count: 0, url: '' }
-  const { port } = await startBalancer(() => {
-    counter.count += 1
-    return [address]
-  })
-  return Object.assign(counter, { url: `http://127.0.0.1:${port}` })
-}
-
 test('an agent that waits for approval asks often at first, and then less than twice an hour', async () => {
   const node = await startEnrollingNode()
-  const link = await countConnections(node.addresses.upstream)
-  const token = enrollAt(link.url, 'pump-1', await makeJoinKey(node, { approve: true }))
+  const dials = countDials(node.addresses.upstream.port)
+  const token = enrollAt(node.url, 'pump-1', await makeJoinKey(node, { approve: true }))
   const skipped = { ms: 0 }
   const now = performance.now.bind(performance)
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + skipped.ms)
   onTestFinished(() => clock.mockRestore())
   const connectionsIn = async (minutes) => {
-    link.count = 0
+    const before = dials.count
     for (let i = 0; i < minutes * 6; i++, skipped.ms += 10_000) await token().catch(() => {})
-    return link.count
+    return dials.count - before
   }
   expect(await connectionsIn(2)).toBe(12)
   await connectionsIn(360)
@@ -61,9 +52,8 @@ test('with connect.retry_refused, a removed agent keeps running and recovers whe
 })
 
 test('a token is renewed on the tunnel, and only with a valid signature', async () => {
-  const node = await startEnrollingNode('n1', ['--upstream.enrollment.token-lifetime=6s'])
-  const link = await countConnections(node.addresses.upstream)
-  const token = enrollAt(link.url, 'pump-1', await makeJoinKey(node))
+  const node = await startEnrollingNode()
+  const token = enrollAt(node.url, 'pump-1', await makeJoinKey(node))
   const { prefetch } = token
   const refusals = []
   token.prefetch = async (send) =>
@@ -72,6 +62,13 @@ test('a token is renewed on the tunnel, and only with a valid signature', async 
       return send(body)
     })
   await listenOn('pump-1', { url: node.url, token })
+  const dials = countDials(node.addresses.upstream.port)
+  // Skip half of the token's hour. A token that lives for seconds would expire during a stall.
+  const { now } = Date
+  const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() + 30 * 60_000)
+  onTestFinished(() => clock.mockRestore())
+  const [tunnel] = node.server.components.registry.getUpstreams('pump-1')
+  tunnel.requestToken()
   await node.log.logged('upstream token renewed')
-  expect([link.count, refusals]).toEqual([1, [{}]])
+  expect([dials.count, refusals]).toEqual([0, [{}]])
 })
