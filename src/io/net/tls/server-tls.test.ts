@@ -69,7 +69,7 @@ describe.each(['TLSv1.2', 'TLSv1.3'])('%s', (maxVersion) => {
   })
 
   test('session tickets: tickets expire when the keys rotate, and all servers derive the same new keys', async () => {
-    const startMs = Date.now() - (Date.now() % TICKET_PERIOD_MS)
+    const startMs = Math.floor(Date.now() / TICKET_PERIOD_MS) * TICKET_PERIOD_MS
     setClock(startMs)
     const [one, other] = [await listen(), await listen()]
     const { session } = await probeTls(one.port, client)
