@@ -1,6 +1,7 @@
 import { Writable } from 'node:stream'
 import { pino } from 'pino'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import { collectProcessWarnings } from '#test/support/runner/process-warnings.ts'
 import { uncaughtErrors } from '#test/support/runner/uncaught-errors.ts'
 import { wrapUserLogger, warn } from './user-logger.ts'
 
@@ -47,10 +48,7 @@ test("wrapUserLogger: a logger's exception surfaces as an uncaught exception", a
 })
 
 test('warn: emits a single process warning when there is no logger', async () => {
-  const warnings: Error[] = []
-  const keep = (warning: Error): void => void warnings.push(warning)
-  process.on('warning', keep)
-  onTestFinished(() => void process.off('warning', keep))
+  const warnings = collectProcessWarnings('cannot connect')
   for (const listener of ['a', 'b'])
     warn(undefined, 'cannot connect', { url: 'http://a', listener })
   await new Promise(setImmediate)

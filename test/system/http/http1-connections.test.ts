@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import { ENDPOINT, pikoWithRawService } from '../../support/piko/piko.ts'
 import { lineValue } from '../../support/http/wire.ts'
 import { addPeer } from '../../support/piko/cluster.ts'
+import { collectProcessWarnings } from '../../support/runner/process-warnings.ts'
 
 /** Only in HTTP/1: pipelining, clients of HTTP/1.0, and the last request of a connection. */
 
@@ -91,15 +92,12 @@ test.each([
 )
 
 test('hundreds of pipelined requests cause no MaxListenersExceededWarning', async () => {
-  const warnings: Error[] = []
-  const note = (warning: Error) => warnings.push(warning)
-  process.on('warning', note)
+  const warnings = collectProcessWarnings('MaxListenersExceededWarning')
   const { piko, service } = await pikoWithRawService()
   await service.close()
   const client = await piko.dial()
   client.send(get('/').repeat(200))
   for (let i = 0; i < 200; i++) await client.message()
-  process.off('warning', note)
   expect(warnings).toEqual([])
 })
 

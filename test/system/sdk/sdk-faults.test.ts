@@ -9,20 +9,12 @@ import { LogWatch } from '../../support/piko/log-watch.ts'
 import { ENDPOINT, startServer } from '../../support/piko/piko.ts'
 import { fetchEndpoint, startListener, startNode, startServing } from '../../support/piko/sdk.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
+import { collectProcessWarnings } from '../../support/runner/process-warnings.ts'
 import { uncaughtErrors } from '../../support/runner/uncaught-errors.ts'
 
 /** Mistakes of programs: each has an error or a warning that names it. */
 
 const OK = 'HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi'
-
-/** The warnings of the process during the test. */
-function processWarnings(): Error[] {
-  const warnings: Error[] = []
-  const keep = (warning: Error): void => void warnings.push(warning)
-  process.on('warning', keep)
-  onTestFinished(() => void process.off('warning', keep))
-  return warnings
-}
 
 test('if the token is rejected while a for-await body is running, the next iteration throws', async () => {
   const errors = uncaughtErrors()
@@ -104,7 +96,7 @@ test("the error of an aborted dial has the signal's reason as its cause", async 
 })
 
 test('one AbortSignal can close many SDK listeners without a MaxListenersExceededWarning', async () => {
-  const warnings = processWarnings()
+  const warnings = collectProcessWarnings('MaxListenersExceededWarning')
   const { url } = await startNode()
   const program = new AbortController()
   const { signal } = program
@@ -164,8 +156,8 @@ test('a listener warns after 5 s if nothing accepts its connections', async () =
 })
 
 test('an unreachable server causes one warning, and an error after startTimeoutMs', async () => {
-  const warnings = processWarnings()
   const { node, url } = await startNode()
+  const warnings = collectProcessWarnings(url)
   await node.stop()
   const backoff = { minMs: 1, maxMs: 2 }
   await expect(listen(ENDPOINT, { url, backoff, startTimeoutMs: 200 })).rejects.toMatchObject({
