@@ -1,8 +1,8 @@
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
+import { readUnverifiedTenantId } from '#io/auth/tokens/tenant-claim.ts'
 import { readValueFile } from '#io/config/schema/secret-file.ts'
 import type { SecretText } from '#io/config/schema/secret-text.ts'
-import { unverifiedClaims } from '#io/net/http/token-claims.ts'
 import { PikoError } from '#sdk/connect/piko-error.ts'
 import { describeError } from '#std/errors.ts'
 import { normalizeToken } from '#std/key-text.ts'
@@ -100,9 +100,8 @@ export class TenantTokens {
 }
 
 function checkTenantClaim(token: string, tenantId: string, source: string): void {
-  const { piko }: { readonly piko?: { readonly tenant_id?: unknown } } = unverifiedClaims(token)
-  const claim = piko?.tenant_id
-  if (typeof claim === 'string' && claim !== '' && claim !== tenantId)
+  const claim = readUnverifiedTenantId(token)
+  if (claim !== '' && claim !== tenantId)
     throw noToken(tenantId, `${source} is for tenant ${claim}`)
 }
 

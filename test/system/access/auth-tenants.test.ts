@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
+import { ApiClient } from '../../support/admin/api-client.ts'
 import { adminPage, waitForEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
 import type { ClusterMember } from '../../support/piko/cluster.ts'
 import { eventually } from '../../support/runner/eventually.ts'
@@ -6,7 +7,7 @@ import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
 import { tryAccess } from '../../support/auth/try-access.ts'
 import type { AccessAttempt } from '../../support/auth/try-access.ts'
-import { startAgent, WORKERS } from '../../support/piko/piko.ts'
+import { startAgent, startServer, WORKERS } from '../../support/piko/piko.ts'
 import { makeSigningKey, secondsFromNow, signToken } from '../../support/auth/token-keys.ts'
 import type { SigningKey } from '../../support/auth/token-keys.ts'
 
@@ -134,6 +135,17 @@ test("a listener must name its tenant and present a token signed with that tenan
   expect(await outcome(undefined, await tokenOf(acme))).toBe('unknown tenant')
   expect(await outcome('other', await tokenOf(acme))).toBe('unknown tenant')
   expect(await metricOf(node, 'piko_auth_refusals_total{port="upstream",reason="unknown')).toBe(3)
+})
+
+test.each(['tenant_id', 'Tenant_ID'])('the claim %s selects a keyless tenant', async (claim) => {
+  const node = await startServer(['--upstream.auth.hmac-secret-key', operator.verifier])
+  await new ApiClient(node).get('createTenant', { body: { id: 'initech' } })
+  const { status } = await tryAccess(node.addresses.upstream, {
+    path: '/piko/v1/upstream/orders',
+    upgrade: true,
+    fields: { authorization: `Bearer ${await tokenOf(operator, { [claim]: 'initech' })}` },
+  })
+  expect(status).toBe(101)
 })
 
 test('the status API shows endpoints with their tenant, and a request cannot select an endpoint by its internal tenant-qualified key', async () => {

@@ -126,6 +126,7 @@ test('the host name selects the tenant, and never gets another tenant’s token'
   const connect = { token: await sign('acme') }
   const { addresses, reload } = await start([PROXY], { connect })
   write('copied', await sign('acme'))
+  write('capitalized', await signToken(KEY, { Piko: { Tenant_ID: 'acme' } }))
   write('Twin', await sign('Twin'))
   write('deleted', await sign('deleted'))
   for (const [host, reply] of [
@@ -134,6 +135,7 @@ test('the host name selects the tenant, and never gets another tenant’s token'
     ['db.initech.piko', '403 no token for tenant initech'],
     ['db.deleted.piko', '403 401: unknown tenant'],
     ['db.copied.piko', 'copied.token is for tenant acme'],
+    ['db.capitalized.piko', 'capitalized.token is for tenant acme'],
     ['db.piko', 'connect.token is for tenant acme'],
     ['db.twin.piko', 'ambiguous'],
     ['db.Acme.piko', 'ambiguous'],

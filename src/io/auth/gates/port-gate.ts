@@ -8,7 +8,7 @@ import type { TokenVerifier, Verdict } from '../tokens/jwt-verifier.ts'
 import { type Denied, type FailedClaim, denyWrongTenant, denyMisusedShareLink } from './denial.ts'
 import type { RevokedTokens } from '../tokens/revoked-tokens.ts'
 import { KEYLESS } from '../tokens/tenant-verifiers.ts'
-import { unverifiedClaims } from '../../net/http/token-claims.ts'
+import { readUnverifiedTenantId } from '../tokens/tenant-claim.ts'
 
 /** The identity of an admitted request or listener. */
 export interface Identity {
@@ -165,8 +165,7 @@ export class PortGate {
   private findKeylessTenant(token: Credentials['token']): string {
     const { tenants } = this.options
     if (typeof token !== 'string' || tenants === undefined || tenants.size === 0) return ''
-    const { piko }: { readonly piko?: { readonly tenant_id?: string } } = unverifiedClaims(token)
-    const tenantId = piko?.tenant_id ?? ''
+    const tenantId = readUnverifiedTenantId(token)
     return tenants.get(tenantId) === KEYLESS ? tenantId : ''
   }
 

@@ -4,7 +4,7 @@ import { isObject } from '#std/shape.ts'
 export type Claims = Readonly<Record<string, unknown>>
 
 /** The claims that identity providers use for email addresses, whether verified or not. */
-const EMAIL_CLAIMS = ['email', 'preferred_username', 'upn', 'unique_name']
+export const EMAIL_CLAIMS = ['email', 'preferred_username', 'upn', 'unique_name']
 
 /**
  * Returns the values of a claim as strings. The claim may be a single value or a list. Nested

@@ -80,6 +80,12 @@ test.each([
   [{ piko: { Connect: ['a'], Targets: [] } }, { listen: [], connect: ['a'], targets: [] }],
   [{ piko: { Admin: 'write', Hosts: ['a.test'] } }, { admin: undefined, hosts: [] }],
   [{ Piko: { admin: 'write', hosts: ['a.test'] } }, { admin: undefined, hosts: [] }],
+  [{ Piko: { Admin: 'read' } }, { admin: undefined, listen: [], connect: [] }],
+  [{ piko: { Admin: 'read', Connect: ['a'] } }, { listen: [], connect: ['a'] }],
+  [{ piko: { Admin: 'write', Endpoints: ['a'] } }, { listen: ['a'], connect: ['a'] }],
+  [{ piko: { Admin: true } }, { listen: undefined, connect: undefined }],
+  [{ Piko: { Admin_Scopes: ['device:read'], Endpoints: 'none' } }, { refused: 'invalid-token' }],
+  [{ Piko: { Link: 'a.test', Connect: 'a' }, Exp: NOW_S + 1 }, { refused: 'invalid-token' }],
   [{ Piko: ['a'] }, { refused: 'invalid-token' }],
   [{ Exp: NOW_S + 1, Nbf: NOW_S }, { expiresAtMs: (NOW_S + 1) * 1_000 }],
   [{ Exp: NOW_S }, { refused: 'expired-token' }],
@@ -88,6 +94,16 @@ test.each([
 ])('only the restrictions in %j apply regardless of case', async (claims, verdict) => {
   const token = await signToken(signer, { exp: undefined, ...claims })
   expect(await start().verifier.verify(token, 'a')).toMatchObject(verdict)
+})
+
+test('the claims that a revocation matches are read regardless of case', async () => {
+  const claims = { Sub: 'bob', JTI: '42', Iat: NOW_S, Email: 'bob@example.com' }
+  expect(await start().verifier.verify(await signToken(signer, claims), 'a')).toMatchObject({
+    subject: 'bob',
+    tokenId: '42',
+    issuedAtMs: NOW_S * 1_000,
+    aliases: ['bob@example.com'],
+  })
 })
 
 test('cached tokens are verified again after the keys change', async () => {
