@@ -23,13 +23,14 @@ export function getClaimValues(claims: Claims, name: string): string[] {
 }
 
 /**
- * Returns other names an operator may know the subject by: its email addresses and the values of
- * `configuredClaims`. Aliases are only used to revoke access, never to grant it.
+ * Returns other names an operator may know the subject by: its email addresses, a numeric `sub` as
+ * text, and the values of `configuredClaims`. Aliases only revoke access, and never grant it.
  */
 export function getAliases(claims: Claims, configuredClaims: readonly string[] = []): string[] {
   const getFirstValue = (name: string): string[] => getClaimValues(claims, name).slice(0, 1)
   const emails = EMAIL_CLAIMS.flatMap(getFirstValue).filter((value) => value.includes('@'))
-  const aliases = new Set([...emails, ...configuredClaims.filter(Boolean).flatMap(getFirstValue)])
+  const names = ['sub', ...configuredClaims].filter(Boolean).flatMap(getFirstValue)
+  const aliases = new Set([...emails, ...names])
   return [...aliases].filter((alias) => alias !== claims['sub'] && alias.length <= ALIAS_LENGTH_MAX)
 }
 

@@ -1,7 +1,7 @@
 import { isObject, isStringArray } from '#std/shape.ts'
 import { isScopedAdminToken, readScopedAdminClaim } from './admin-scopes.ts'
 import type { CallerSettings } from '../caller-settings.ts'
-import { getAliases, type Claims } from './claims.ts'
+import { getAliases, getClaimValues, type Claims } from './claims.ts'
 import { readHosts } from './host-grant.ts'
 import type { KeyLease } from '../keys/key-trust.ts'
 import { isShareLink, readLink } from './link-claim.ts'
@@ -148,7 +148,7 @@ export function readTokenIdentity(
   { keyFingerprint, keyLease, leewayMs = 0 }: GrantContext,
   callerSettings?: CallerSettings,
 ) {
-  const { exp, iat, sub, jti } = claims
+  const { exp, iat, sub } = claims
   const aliases = getAliases(
     claims,
     callerSettings && [callerSettings.nameClaim, callerSettings.emailClaim],
@@ -156,7 +156,7 @@ export function readTokenIdentity(
   return {
     aliases: aliases.length === 0 ? undefined : aliases,
     subject: typeof sub === 'string' ? sub : undefined,
-    tokenId: typeof jti === 'string' ? jti : undefined,
+    tokenId: getClaimValues(claims, 'jti')[0],
     issuedAtMs: typeof iat === 'number' ? iat * 1_000 : 0,
     keyFingerprint,
     keyLease,

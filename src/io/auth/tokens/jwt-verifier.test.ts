@@ -106,6 +106,12 @@ test('the claims that a revocation matches are read regardless of case', async (
   })
 })
 
+test('a revocation can match a numeric `sub` or `jti` as text', async () => {
+  const token = await signToken(signer, { sub: 17, jti: 42 })
+  const verdict = await start().verifier.verify(token, 'a')
+  expect(verdict).toMatchObject({ subject: undefined, aliases: ['17'], tokenId: '42' })
+})
+
 test('cached tokens are verified again after the keys change', async () => {
   const { outcome, keys } = start()
   const token = await signToken(signer)

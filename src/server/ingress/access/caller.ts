@@ -21,7 +21,7 @@ const NAME_LENGTH_MAX = 255
 /** Builds a caller from the verified claims of a login, an access token or any other token. */
 export function callerFromClaims(claims: Claims, settings: CallerSettings): Caller {
   const { nameClaim, emailClaim, groupsClaim } = settings
-  const { iss, sub, jti, iat } = claims
+  const { iss, sub, iat } = claims
   const [name = ''] = nameClaim === '' ? [] : getClaimValues(claims, nameClaim)
   return {
     issuer: typeof iss === 'string' && iss.length <= NAME_LENGTH_MAX ? iss : undefined,
@@ -31,7 +31,7 @@ export function callerFromClaims(claims: Claims, settings: CallerSettings): Call
     groups: getClaimValues(claims, groupsClaim || 'groups'),
     aliases: getAliases(claims, [nameClaim, emailClaim]),
     claims,
-    tokenId: typeof jti === 'string' ? jti : undefined,
+    tokenId: getClaimValues(claims, 'jti')[0],
     issuedAtMs: typeof iat === 'number' ? iat * 1_000 : 0,
   }
 }
