@@ -1,4 +1,4 @@
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { adminPage, waitForEndpoint, metricOf, startCluster } from '../../support/piko/cluster.ts'
 import type { ClusterMember } from '../../support/piko/cluster.ts'
@@ -263,11 +263,14 @@ test("a tenant's bandwidth limit throttles its traffic without slowing other ten
   // A second's worth was saved up.
   expect(Math.max(...(await Promise.all(slow)))).toBeGreaterThan(1_500)
 
-  // The first windows of many are more than a second's worth ahead.
-  const many = Array.from({ length: 5 }, async () => move('acme', 0, 250_000))
+  // Each download fits its stream's first window, so it overdraws the bucket. The clock stands
+  // still, because the refusals would otherwise end within a fraction of a second.
+  const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now())
+  onTestFinished(() => clock.mockRestore())
+  await Promise.all(Array.from({ length: 5 }, async () => move('acme', 0, 250_000)))
   await expect
     .poll(async () => (await move('acme', 0, 0)).body.toString())
     .toBe('{"error":"too many bytes of the tenant"}')
-  await Promise.all(many)
+  clock.mockRestore()
   expect(await metricOf(node, `${EXCEEDED}{tenant="acme",limit="bytes"}`)).toBeGreaterThan(0)
 })
