@@ -2,7 +2,7 @@ apiVersion: v2
 name: piko-agent
 description: Piko agents, which expose services in this Kubernetes cluster through Piko.
 type: application
-version: 1.1.0
-appVersion: '1.1.0'
+version: 1.2.0
+appVersion: '1.2.0'
 kubeVersion: '>=1.25.0-0'
 keywords: [tunnel, proxy, agent]
