@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { FakeCluster, keysOf, TENANT } from '#test/support/fakes/record-cluster.ts'
 
@@ -12,8 +13,8 @@ async function members() {
   return { cluster, nodes }
 }
 
-const take = async (node, owner) =>
-  node.compareAndSet(TENANT, 'name', (held) => (held ? undefined : { value: { owner } }))
+const take = async (node, owner, exclusion?) =>
+  node.compareAndSet(TENANT, 'name', (held) => (held ? undefined : { value: { owner } }), exclusion)
 
 /** Calls `step` before a node accepts its next proposal that has records. */
 function beforeAccepting({ consensus: { voter } }, step) {
@@ -85,4 +86,31 @@ test('Consensus: a voter does not catch up from a proposer that has restarted', 
   await b.consensus.voter.catchUp(proposer)
   await cluster.start('a')
   await expect(b.consensus.voter.catchUp(proposer)).rejects.toThrow('node a has restarted')
+})
+
+test('Consensus: a best-effort write loses to a proposal in flight for the same record', async () => {
+  const [a] = (await members()).nodes
+  let bestEffort: Promise<unknown> | undefined
+  beforeAccepting(a, async () => {
+    bestEffort = take(a, 'second', 'best-effort')
+    // A write to another record does not wait for the proposal.
+    await a.compareAndSet(TENANT, 'other', () => ({ value: {} }), 'best-effort')
+  })
+  expect(await take(a, 'first')).toBeDefined()
+  expect(await bestEffort).toBeUndefined()
+  expect(a.get(TENANT, 'name').value).toEqual({ owner: 'first' })
+})
+
+test('Consensus: a best-effort write succeeds if the proposal in flight loses its quorum', async () => {
+  const { cluster, nodes } = await members()
+  const [a] = nodes
+  let bestEffort: Promise<unknown> | undefined
+  beforeAccepting(a, async () => {
+    cluster.cut('a')
+    bestEffort = take(a, 'second', 'best-effort')
+    await setImmediate()
+  })
+  await expect(take(a, 'first')).rejects.toMatchObject({ code: 'not-confirmed' })
+  expect(await bestEffort).toBeDefined()
+  expect(a.get(TENANT, 'name').value).toEqual({ owner: 'second' })
 })

@@ -120,6 +120,8 @@ export class EmbeddedBackend implements RecordBackend {
   private readonly options: EmbeddedBackendOptions
   private readonly pendingWrites: PendingWrite[] = []
   private isCommitting = false
+  /** Maps the ID of each record in the current proposal to that proposal's outcome. */
+  private readonly proposals = new Map<string, Promise<unknown>>()
   /** The ballot of the last proposal that this node committed for a conditional write. */
   private committedBallot: Ballot | undefined
 
@@ -141,6 +143,9 @@ export class EmbeddedBackend implements RecordBackend {
         if (record === undefined) throw new Error('the record is malformed')
         if (coordinator() !== nodeId) throw new Error('another node coordinates')
         if (body.exclusion === 'exact') return this.enqueueCommit({ record, seen })
+        // A proposed write has passed its comparison, but is not in the replica until it commits.
+        const id = formatRecordId(record)
+        while (this.proposals.has(id)) await this.proposals.get(id)?.catch(() => {})
         // Do not await between the comparison and the write, or another swap could interleave.
         return this.hasChanged(record, seen) ? null : this.applyAndReplicate([record])
       }),
@@ -235,7 +240,7 @@ export class EmbeddedBackend implements RecordBackend {
     while (this.pendingWrites.length > 0) {
       const batch = this.takeNextBatch()
       try {
-        const records = await this.consensus.commit(() => this.selectUnchanged(batch))
+        const records = await this.commitBatch(batch)
         this.committedBallot = this.consensus.committedBallot
         const result = records.length > 0 ? this.applyAndReplicate(records) : undefined
         for (const { record, resolve } of batch) {
@@ -250,6 +255,16 @@ export class EmbeddedBackend implements RecordBackend {
       }
     }
     this.isCommitting = false
+  }
+
+  private async commitBatch(batch: readonly PendingWrite[]): Promise<readonly SharedRecord[]> {
+    const propose = (): SharedRecord[] => {
+      const records = this.selectUnchanged(batch)
+      for (const record of records) this.proposals.set(formatRecordId(record), commit)
+      return records
+    }
+    const commit = this.consensus.commit(propose).finally(() => this.proposals.clear())
+    return commit
   }
 
   private takeNextBatch(): PendingWrite[] {
