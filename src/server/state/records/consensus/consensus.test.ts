@@ -1,4 +1,3 @@
-import { setImmediate } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { FakeCluster, keysOf, TENANT } from '#test/support/fakes/record-cluster.ts'
 
@@ -108,7 +107,7 @@ test('Consensus: a best-effort write succeeds if the proposal in flight loses it
   beforeAccepting(a, async () => {
     cluster.cut('a')
     bestEffort = take(a, 'second', 'best-effort')
-    await setImmediate()
+    await a.compareAndSet(TENANT, 'other', () => ({ value: {} }), 'best-effort')
   })
   await expect(take(a, 'first')).rejects.toMatchObject({ code: 'not-confirmed' })
   expect(await bestEffort).toBeDefined()
