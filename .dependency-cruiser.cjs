@@ -110,7 +110,9 @@ module.exports = {
       'sdk-is-light',
       'Importing the SDK must not load server code or the configuration library.',
       { path: inside('sdk') },
-      { path: '^src/(?!sdk/|io/(files|net|mux|websocket)/|core/(yamux|resume|protocol)/|std/)' },
+      {
+        path: '^src/(?!sdk/|io/(files|jwt|net|mux|websocket)/|core/(yamux|resume|protocol)/|std/)',
+      },
     ),
     forbid(
       'sdk-without-http2',

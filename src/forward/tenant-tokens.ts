@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { readUnverifiedTenantId } from '#io/auth/tokens/tenant-claim.ts'
+import { readPikoToken } from '#io/jwt/piko-token.ts'
 import { readValueFile } from '#io/config/schema/secret-file.ts'
 import type { SecretText } from '#io/config/schema/secret-text.ts'
 import { PikoError } from '#sdk/connect/piko-error.ts'
@@ -100,8 +100,8 @@ export class TenantTokens {
 }
 
 function checkTenantClaim(token: string, tenantId: string, source: string): void {
-  const claim = readUnverifiedTenantId(token)
-  if (claim !== '' && claim !== tenantId)
+  const claim = readPikoToken(token).restrictions.tenantId
+  if (claim !== undefined && claim !== tenantId)
     throw noToken(tenantId, `${source} is for tenant ${claim}`)
 }
 

@@ -148,7 +148,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'domain-matches-by-its-end',
-    file: 'src/io/auth/tokens/claims.ts',
+    file: 'src/io/jwt/claims.ts',
     search: "address.indexOf('@')",
     replace: "address.lastIndexOf('@')",
     why: 'An address of another domain that ends in @example.com is admitted.',

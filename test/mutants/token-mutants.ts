@@ -13,8 +13,8 @@ export const TOKEN_MUTANTS: readonly Mutant[] = [
   {
     name: 'deleted-tenant-keeps-its-tokens',
     file: 'src/io/auth/tokens/revoked-tokens.ts',
-    search: 'issuedAtMs <= cutoffMs &&',
-    replace: 'issuedAtMs > 0 && issuedAtMs <= cutoffMs &&',
+    search: 'cutoffMs > 0 &&',
+    replace: 'issuedAtMs > 0 && cutoffMs > 0 &&',
     why: "A deleted tenant's token without iat opens the next tenant with that ID.",
     tests: ['test/infrastructure/tenant-id-reuse.test.ts'],
   },

@@ -1,6 +1,6 @@
 import type { AgentConfig } from '#agent/settings.ts'
 import { parseAccountName } from '#io/auth/tokens/account.ts'
-import { unverifiedClaims } from '#io/net/http/token-claims.ts'
+import { readPikoToken } from '#io/jwt/piko-token.ts'
 import { fetchAccountInfo, fetchEndpointStatus } from '#sdk/connect/node-queries.ts'
 import { PikoError } from '#sdk/connect/piko-error.ts'
 import { maskUrls } from '#std/mask-url.ts'
@@ -34,7 +34,7 @@ export async function fetchIdentity(connect: ConnectSettings, login: EndpointLog
     const command = status?.tcp_only ? `piko forward ${shellQuote(id)} <port>` : undefined
     shares.push({ endpoint_id: id, url: command ? undefined : status?.url, command })
   }
-  const { email } = unverifiedClaims(token)
+  const { email } = readPikoToken(token).exactClaims
   const prefix = info.public_prefix ?? info.private_prefix ?? ''
   return {
     account: info.sharing ? parseAccountName(prefix) : undefined,

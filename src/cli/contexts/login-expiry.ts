@@ -1,4 +1,4 @@
-import { unverifiedClaims } from '#io/net/http/token-claims.ts'
+import { readPikoToken } from '#io/jwt/piko-token.ts'
 import { DAY_MS } from '#std/duration.ts'
 import { shellQuote } from '#std/shell-quote.ts'
 import { formatAge } from '../api/terminal-table.ts'
@@ -12,8 +12,7 @@ const CHECK_INTERVAL_MS = 10_000
 
 /** Returns a token's `exp` claim as an RFC 3339 timestamp, or undefined if it never expires. */
 export function readTokenExpiry(token: string): string | undefined {
-  const { exp } = unverifiedClaims(token)
-  const date = new Date(typeof exp === 'number' ? exp * 1_000 : Number.NaN)
+  const date = new Date(readPikoToken(token).identity.expiresAtMs)
   return Number.isNaN(date.getTime()) ? undefined : date.toISOString()
 }
 
@@ -21,8 +20,7 @@ export function readTokenExpiry(token: string): string | undefined {
 export function findExpiryWarning({ url, token, oidc }: Login): string | undefined {
   const expiresAt = readTokenExpiry(token)
   if (expiresAt === undefined || oidc?.refreshToken) return undefined
-  const { iat } = unverifiedClaims(token)
-  const lifetimeMs = Date.parse(expiresAt) - (typeof iat === 'number' ? iat * 1_000 : 0)
+  const lifetimeMs = Date.parse(expiresAt) - readPikoToken(token).identity.issuedAtMs
   const remainingMs = Date.parse(expiresAt) - Date.now()
   const periodMs = Math.min(lifetimeMs * WARNING_FRACTION, WARNING_PERIOD_MAX_MS)
   if (remainingMs <= 0 || remainingMs > periodMs) return undefined

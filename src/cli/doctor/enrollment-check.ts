@@ -2,7 +2,7 @@ import { hasServerCode } from '#sdk/connect/connect-error.ts'
 import { PikoError } from '#sdk/connect/piko-error.ts'
 import { hasIdentityKey, loadName } from '#sdk/enrollment/state-dir.ts'
 import { EnrolledAgent } from '#sdk/enrollment/enrolled-agent.ts'
-import { unverifiedClaims } from '#io/net/http/token-claims.ts'
+import { readPikoToken } from '#io/jwt/piko-token.ts'
 import { CheckError } from './check.ts'
 import type { PikoTarget } from './tunnel-check.ts'
 
@@ -54,5 +54,5 @@ export async function checkEnrollment(
         'cleared, the agent needs a join key',
     )
   })
-  return { token, detail: `enrolled as ${String(unverifiedClaims(token)['sub'])}` }
+  return { token, detail: `enrolled as ${readPikoToken(token).identity.subject}` }
 }

@@ -3,8 +3,7 @@ import type { IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { expiresSoon } from '#io/auth/tokens/expiring-tokens.ts'
-import { readTokenIdentity } from '#io/auth/tokens/grant.ts'
-import { unverifiedClaims } from '#io/net/http/token-claims.ts'
+import { readPikoToken } from '#io/jwt/piko-token.ts'
 import { NODE_HEADER, TENANT_HEADER } from '#core/protocol/piko-headers.ts'
 import { getHint } from '#sdk/connect/connect-advice.ts'
 import { toConnectError } from '#sdk/connect/connect-error.ts'
@@ -76,10 +75,7 @@ export async function checkPiko(
 }
 
 function checkTokenExpiry(token: string): Check[] {
-  const lifetime = readTokenIdentity(unverifiedClaims(token), {
-    keyFingerprint: '',
-    requireEndpoints: false,
-  })
+  const lifetime = readPikoToken(token).identity
   if (!expiresSoon(lifetime, Date.now())) return []
   const detail = `the token expires at ${new Date(lifetime.expiresAtMs).toISOString()}`
   const advice = 'replace it with a new token from "piko token create"'

@@ -1,5 +1,5 @@
 import type { TokenEndpointResponse } from 'openid-client'
-import { unverifiedClaims } from '#io/net/http/token-claims.ts'
+import { unverifiedClaims } from '#io/jwt/unverified-claims.ts'
 import type { ProviderSession } from '../contexts/context-file.ts'
 
 /** `iat` and `exp` have a resolution of one second. */

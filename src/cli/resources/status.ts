@@ -1,4 +1,4 @@
-import { unverifiedClaims } from '#io/net/http/token-claims.ts'
+import { readPikoToken } from '#io/jwt/piko-token.ts'
 import type { LimitsDocument } from '#server/features/limits/limit-documents.ts'
 import type { ClusterDocument } from '#server/features/nodes/cluster-operations.ts'
 import { DAY_MS } from '#std/duration.ts'
@@ -141,7 +141,7 @@ async function fetchTokens(api: ApiSession, adminToken: string): Promise<Expiry[
   const enrolledNames = new Set(
     devices?.filter(({ enrollment }) => enrollment).map(({ name }) => name),
   )
-  const expiry = new Date(Number(unverifiedClaims(adminToken)['exp']) * 1_000)
+  const expiry = new Date(readPikoToken(adminToken).identity.expiresAtMs)
   return [
     ['your admin token', expiry.toJSON()],
     ...tunnels

@@ -10,6 +10,7 @@ import { toRequestBody } from '../api/request-body.ts'
 import type { Command } from '#io/command/command.ts'
 import { UsageError } from '#io/command/usage.ts'
 import { confirmOnTerminal } from '../api/confirm.ts'
+import { ISSUED_BEFORE_FLAG } from './token.ts'
 
 const TENANTS: Collection<TenantDocument> = {
   command: 'tenant list',
@@ -125,7 +126,11 @@ export const COMMANDS: readonly Command[] = [
     description:
       'Its tunnels are closed. A later tenant with the same ID inherits no access, except ' +
       'through the issuer mappings that this command names.',
-    flags: section({ yes: flag({ help: 'Do not ask on a terminal.' }) }),
+    flags: section({
+      issuedBefore: ISSUED_BEFORE_FLAG,
+      yes: flag({ help: 'Do not ask on a terminal.' }),
+    }),
+    query: ({ issuedBefore }) => ({ issued_before: issuedBefore || undefined }),
     async before({ flags, id }) {
       if (!flags.yes)
         await confirmOnTerminal(`Delete tenant ${JSON.stringify(id)} and its devices?`)

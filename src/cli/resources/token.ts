@@ -35,6 +35,13 @@ const REVOCATIONS: Collection<RevocationDocument> = {
   columns: { ID: 'id', SINCE: 'since', EXPIRES: 'expires_at' },
 }
 
+export const ISSUED_BEFORE_FLAG = text({
+  ifEmpty: 'refused',
+  help:
+    'For tokens that are dated in the future: also revoke those whose iat claim is up to this ' +
+    'time (RFC 3339), including new ones.',
+})
+
 export const COMMANDS: readonly Command[] = [
   writeCommand({
     name: 'token revoke',
@@ -50,6 +57,7 @@ export const COMMANDS: readonly Command[] = [
       jti: text({ ifEmpty: 'harmless', help: 'Token id (the jti claim).' }),
       sub: text({ ifEmpty: 'harmless', help: 'Token subject (the sub claim), or account name.' }),
       tenant: text({ ifEmpty: 'refused', help: "Only revoke this tenant's tokens." }),
+      issuedBefore: ISSUED_BEFORE_FLAG,
       expiresAt: text({
         ifEmpty: 'refused',
         help:
@@ -58,12 +66,15 @@ export const COMMANDS: readonly Command[] = [
       }),
     }),
     route: 'POST /tokens/revoke',
-    body({ jti, sub, tenant, expiresAt }) {
+    body({ jti, sub, tenant, issuedBefore, expiresAt }) {
       if ((jti === '') === (sub === ''))
         throw new UsageError('specify exactly one of --jti and --sub')
-      return omitEmpty({ jti, sub, tenant, expires_at: expiresAt })
+      return omitEmpty({ jti, sub, tenant, issued_before: issuedBefore, expires_at: expiresAt })
     },
-    done: 'tokens revoked, and their connections closed',
+    done: ({ warnings }) =>
+      warnings
+        ? 'revocation stored, with warnings'
+        : 'tokens revoked, and their connections closed',
     unmatched: {
       done: 'revocation stored; any matching tokens are rejected from now on',
       async check({ api, flags: { jti, sub, tenant } }, result) {
@@ -71,6 +82,7 @@ export const COMMANDS: readonly Command[] = [
         const warning =
           sub && !tenant ? await findRemainingSharesWarning(api, sub, hasClosedTunnels) : undefined
         if (warning !== undefined || CLOSED_COUNTS.some((name) => result[name])) return warning
+        if (result['warnings'] !== undefined) return undefined
         const account = parseAccountName(sub)
         const hint = account ? `did you mean --sub ${account}?` : IDLE_TOKEN_HINT
         return `no open tunnel or connection matches ${JSON.stringify(jti || sub)}; ${hint}`

@@ -1,13 +1,15 @@
 import { createPublicKey, type KeyObject } from 'node:crypto'
-import { compactVerify, decodeJwt, decodeProtectedHeader, type JWTPayload } from 'jose'
-import { normalizeClaimCase } from '#io/auth/tokens/claim-case.ts'
+import { compactVerify, decodeJwt, decodeProtectedHeader } from 'jose'
 import { readGrant } from '#io/auth/tokens/grant.ts'
 import { parseJwks } from '#io/auth/keys/jwks-document.ts'
 import { formatKeyFingerprint } from '#io/auth/keys/key-fingerprint.ts'
 import { getKeyAlgorithms, hashKey, splitPublicPems } from '#io/auth/keys/verification-key.ts'
 import { unquote } from '#std/key-text.ts'
 import { readSigningKey } from './signing-key.ts'
-import { formatClaimTime } from '#io/auth/tokens/claims.ts'
+import { type Claims, formatClaimTime } from '#io/jwt/claims.ts'
+import { type PikoToken, readPikoToken } from '#io/jwt/piko-token.ts'
+import { explainPostdated } from '#io/jwt/token-identity.ts'
+import { unroundedClaims } from '#io/jwt/unverified-claims.ts'
 
 /** A decoded token. The property names and order match the command's output. */
 export interface TokenReport {
@@ -19,7 +21,8 @@ export interface TokenReport {
   readonly key_fingerprint?: string
   readonly issued_at?: string
   readonly expires_at: string
-  readonly claims: JWTPayload
+  readonly warning?: string
+  readonly claims: Claims
 }
 
 /**
@@ -31,38 +34,40 @@ export async function reportToken(
   keyText: string,
   nowMs: number,
 ): Promise<TokenReport> {
-  const { header, claims } = decode(token)
-  const { alg = '', kid } = header
-  const normalizedClaims: JWTPayload = normalizeClaimCase(claims)
-  const { iat, exp } = normalizedClaims
+  const { alg = '', kid } = decodeHeader(token)
+  const pikoToken = readPikoToken(token)
+  const { issuedAtMs, expiresAtMs } = pikoToken.identity
+  const warning = explainPostdated(pikoToken.identity, nowMs)
   const signer = keyText === '' ? undefined : await findSigner(token, { alg, keyText })
   return {
     algorithm: alg,
     ...(kid !== undefined && { key_id: kid }),
-    state: getTokenState(normalizedClaims, nowMs),
+    state: getTokenState(pikoToken, nowMs),
     signature: keyText === '' ? 'not checked' : signer === undefined ? 'invalid' : 'valid',
     ...(signer !== undefined && { key_fingerprint: formatKeyFingerprint(hashKey(signer)) }),
-    ...(iat !== undefined && { issued_at: formatClaimTime(iat) }),
-    expires_at: exp === undefined ? 'never' : formatClaimTime(exp),
-    claims,
+    ...(issuedAtMs !== 0 && { issued_at: formatClaimTime(issuedAtMs / 1_000) }),
+    expires_at: expiresAtMs === Infinity ? 'never' : formatClaimTime(expiresAtMs / 1_000),
+    ...(warning !== undefined && { warning }),
+    claims: unroundedClaims(token),
   }
 }
 
-function decode(token: string) {
+/** Throws unless both the header and the payload are well-formed. */
+function decodeHeader(token: string) {
   try {
-    return { header: decodeProtectedHeader(token), claims: decodeJwt(token) }
+    decodeJwt(token)
+    return decodeProtectedHeader(token)
   } catch {
     // Discard the library's message, which could quote the possibly secret input.
     throw new Error('the input is not a token (JWT)')
   }
 }
 
-function getTokenState(claims: JWTPayload, nowMs: number): TokenReport['state'] {
-  const { exp = Number.POSITIVE_INFINITY, nbf = 0 } = claims
-  const grant = readGrant(claims, { requireEndpoints: false, keyFingerprint: '' })
-  if (grant === undefined) return 'malformed'
-  if (exp * 1_000 <= nowMs) return 'expired'
-  return nbf * 1_000 > nowMs ? 'not yet valid' : 'current'
+function getTokenState(token: PikoToken, nowMs: number): TokenReport['state'] {
+  const grant = readGrant(token, { requireEndpoints: false, keyFingerprint: '' })
+  if (grant === undefined || token.malformedTime !== undefined) return 'malformed'
+  if (grant.expiresAtMs <= nowMs) return 'expired'
+  return token.notBeforeMs > nowMs ? 'not yet valid' : 'current'
 }
 
 /** Returns the key in `keyText` that verifies the token, if there is one. */

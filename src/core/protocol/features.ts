@@ -181,6 +181,9 @@ export const NODE_FEATURES = {
     'from listeners that sent it. The oldest node with this feature reports new update failures.',
   'tenant-cutoffs':
     "The node enforces `tenant-deletion` records, which end a deleted tenant's tokens and rules.",
+  'later-tenant-cutoffs':
+    'The node applies a `revocation` record with the key `<tenant>/deleted` to the tokens of a ' +
+    'deleted tenant.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type AgentFeature = keyof typeof AGENT_FEATURES

@@ -26,6 +26,7 @@ import { describeTooShort, HMAC_BYTES_MIN, type VerificationKey } from './keys/v
 import { KeySources } from './keys/key-sources.ts'
 import { PortGate, type RefusalCounts } from './gates/port-gate.ts'
 import { ProxyGate } from './gates/proxy-gate.ts'
+import { PostdatedTokens } from './tokens/postdated-tokens.ts'
 import { RevokedTokens } from './tokens/revoked-tokens.ts'
 import { type ContestedDomain, TenantVerifiers } from './tokens/tenant-verifiers.ts'
 
@@ -57,6 +58,7 @@ export class Authentication {
   /** Counts rejected requests and listeners. */
   readonly refusals: RefusalCounts
   readonly revokedTokens = new RevokedTokens()
+  readonly postdatedTokens = new PostdatedTokens()
   readonly keySharing: KeySharing
   /** Called when the operator has removed a key that open connections may use. */
   onKeysWithdrawn: () => void = () => {}
@@ -92,7 +94,7 @@ export class Authentication {
       'Requests and listeners rejected by authentication.',
       ['port', 'reason'],
     )
-    const { refusals, revokedTokens } = this
+    const { refusals, revokedTokens, postdatedTokens } = this
     this.keySources = new KeySources({
       logger,
       onLoad: (succeeded) => loadCounter.withLabels(succeeded ? 'loaded' : 'failed').inc(),
@@ -112,6 +114,7 @@ export class Authentication {
       refusals,
       logger,
       revokedTokens,
+      postdatedTokens,
     })
     this.upstreamGate = new PortGate({
       port: 'upstream',
@@ -123,6 +126,7 @@ export class Authentication {
       refusals,
       logger,
       revokedTokens,
+      postdatedTokens,
       expiryExemptTenants,
     })
     const verifier = this.createVerifierIfEnabled(options.admin, 'admin')
@@ -133,6 +137,7 @@ export class Authentication {
       refusals,
       logger,
       revokedTokens,
+      postdatedTokens,
     })
     this.adminGate = new AdminGate(gate, this.keySharing)
   }

@@ -1,7 +1,7 @@
 import { flag } from '../config/schema/number-fields.ts'
 import type { ConfigOf, Diagnostic, Section } from '../config/schema/section.ts'
 import { text } from '../config/schema/text-fields.ts'
-import { type Claims, getClaimValues } from './tokens/claims.ts'
+import { type Claims, getClaimValues } from '../jwt/claims.ts'
 
 /**
  * Settings that select which claims hold a caller's name, email address and groups. Shared by login

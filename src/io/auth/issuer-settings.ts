@@ -8,7 +8,7 @@ import { describeError } from '#std/errors.ts'
 import { loadRootCas } from './keys/issuer-keys.ts'
 import { callerFields, validateCallerSettings } from './caller-settings.ts'
 import { fillTemplate, parseTemplate, validateTemplate } from './tokens/claim-template.ts'
-import { parseDomainPattern } from './tokens/claims.ts'
+import { parseDomainPattern } from '../jwt/claims.ts'
 import { validateAdminScope } from './tokens/admin-scopes.ts'
 
 const ISSUERS_MAX = 100

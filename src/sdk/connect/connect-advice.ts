@@ -1,4 +1,5 @@
-import { unverifiedClaims } from '#io/net/http/token-claims.ts'
+import { type PikoToken, readPikoToken } from '#io/jwt/piko-token.ts'
+import { CLOCK_SKEW_MAX_MS, explainPostdated } from '#io/jwt/token-identity.ts'
 import type { ServerErrorCode } from '#core/protocol/error-strings.ts'
 import type { PikoError } from './piko-error.ts'
 
@@ -11,20 +12,6 @@ export interface Credentials {
   readonly tokenFile?: string | undefined
   /** True if a node issued the token to an enrolled agent. */
   readonly isEnrolled?: boolean
-}
-
-/**
- * The JWT claims that troubleshooting hints may quote. They are read without verifying the token.
- */
-interface UnverifiedClaims {
-  readonly exp?: number
-  readonly nbf?: number
-  readonly piko?: {
-    readonly endpoints?: readonly string[]
-    readonly listen?: readonly string[]
-    readonly connect?: readonly string[]
-    readonly tenant_id?: string
-  }
 }
 
 const HOST_HINT =
@@ -52,7 +39,8 @@ export function getHint(reason: PikoError, credentials: Credentials): string | u
   const { token, tenantId, endpointId, tokenFile } = credentials
   const source = tokenFile ?? 'connect.token'
   const tenantSource = tokenFile === undefined ? 'connect.tenant_id' : 'the tenant'
-  const getClaims = (): UnverifiedClaims => unverifiedClaims(token)
+  const pikoToken = readPikoToken(token)
+  const { expiresAtMs } = pikoToken.identity
   const code = reason.serverCode as ServerErrorCode | undefined
   if (credentials.isEnrolled === true && code !== 'unknown-tenant') {
     if (code !== 'endpoint-not-permitted') return undefined
@@ -65,21 +53,21 @@ export function getHint(reason: PikoError, credentials: Credentials): string | u
     case 'missing-authorization':
       return 'set connect.token or connect.token_file'
     case 'invalid-token':
-      return explainInvalidToken(getClaims(), source)
+      return explainInvalidToken(pikoToken, source)
     case 'revoked-token':
-      return `an operator has revoked ${source}; replace it`
+      return explainRevokedToken(pikoToken, source)
     case 'unmapped-token':
       return `no mapping matches the claims of ${source}; add one to auth.issuers on the server`
     case 'expired-token':
-      return `${source} expired${formatClaimTime(' at ', getClaims().exp)}; replace it`
+      return `${source} expired${formatClaimTime(' at ', expiresAtMs)}; replace it`
     case 'unknown-tenant':
       return tenantId === ''
         ? 'set connect.tenant_id: the server requires a tenant'
         : `${tenantSource} is ${JSON.stringify(tenantId)}, which the server does not recognize` +
-            describeTokenTenant(getClaims())
+            describeTokenTenant(pikoToken)
     case 'endpoint-not-permitted':
       return (
-        `${source} does not permit ${JSON.stringify(endpointId)}` + describePermissions(getClaims())
+        `${source} does not permit ${JSON.stringify(endpointId)}` + describePermissions(pikoToken)
       )
     case 'host-not-permitted':
       return HOST_HINT
@@ -90,41 +78,45 @@ export function getHint(reason: PikoError, credentials: Credentials): string | u
   }
 }
 
-/** How far the node's clock may lag behind the local clock. */
-const CLOCK_SKEW_MS = 300_000
+function explainRevokedToken({ identity }: PikoToken, source: string): string {
+  const remedy = explainPostdated(identity, Date.now()) ?? 'replace it'
+  return `an operator has revoked ${source}; ${remedy}`
+}
 
-function explainInvalidToken({ nbf }: UnverifiedClaims, source: string): string {
-  const aheadMs = Number(nbf) * 1_000 - Date.now()
-  const notYetValidMessage = `is not valid${formatClaimTime(' before ', nbf)}`
+function explainInvalidToken({ notBeforeMs }: PikoToken, source: string): string {
+  const aheadMs = notBeforeMs - Date.now()
+  const notYetValidMessage = `is not valid${formatClaimTime(' before ', notBeforeMs)}`
   if (aheadMs > 0)
     return `${source} ${notYetValidMessage}; check for clock skew, or set auth.leeway on the server`
   const skewHint =
-    aheadMs > -CLOCK_SKEW_MS ? `, or it ${notYetValidMessage} according to the node's clock` : ''
+    aheadMs > -CLOCK_SKEW_MAX_MS
+      ? `, or it ${notYetValidMessage} according to the node's clock`
+      : ''
   return (
     `${source} was signed with a key that the server does not trust, or it has the wrong ` +
     `audience or issuer${skewHint}`
   )
 }
 
-function formatClaimTime(prefix: string, seconds: number | undefined): string {
-  const time = new Date(Number(seconds) * 1_000)
+function formatClaimTime(prefix: string, timeMs: number): string {
+  const time = new Date(timeMs)
   return Number.isNaN(time.getTime()) ? '' : prefix + time.toISOString()
 }
 
-function describeTokenTenant({ piko }: UnverifiedClaims): string {
-  const tenant = piko?.tenant_id
+function describeTokenTenant({ restrictions }: PikoToken): string {
+  const tenant = restrictions.tenantId
   return tenant === undefined
     ? ', or the tenant has no keys and needs a token from "piko token create --tenant"'
     : `, or the token is for a different tenant: ${JSON.stringify(tenant)}`
 }
 
-function describePermissions({ piko }: UnverifiedClaims): string {
+function describePermissions({ restrictions }: PikoToken): string {
   const permissionLists = [
-    ['; it permits', piko?.endpoints],
-    ['; it may listen on', piko?.listen],
-    ['; it may connect to', piko?.connect],
+    ['; it permits', restrictions.endpoints],
+    ['; it may listen on', restrictions.listen],
+    ['; it may connect to', restrictions.connect],
   ] as const
   return permissionLists
-    .map(([prefix, list]) => (Array.isArray(list) ? `${prefix} ${JSON.stringify(list)}` : ''))
+    .map(([prefix, list]) => (list ? `${prefix} ${JSON.stringify(list)}` : ''))
     .join('')
 }

@@ -260,3 +260,20 @@ test('deleting and recreating a tenant both name the mappings that still grant i
   expect(await create()).toContainEqual(expect.stringMatching(paths))
   expect(await refresh()).toBe(101)
 })
+
+test("an issuer's token is revoked by a large numeric jti, and despite an iat in the future", async () => {
+  const { settings, sign } = await startIssuer()
+  const node = await startServer(
+    [],
+    JSON.stringify({ upstream: { auth: { issuers: [settings] } } }),
+  )
+  for (const [claims, body] of [
+    [{ jti: 2 ** 60 }, { jti: String(2 ** 60) }],
+    [{ iat: secondsFromNow(3_600) }, { sub: SUB }],
+  ]) {
+    const token = await sign(claims)
+    expect(await listenStatus(node, token)).toBe(101)
+    await new ApiClient(node).get('revokeTokens', { body })
+    expect(await listenStatus(node, token)).toBe(401)
+  }
+})

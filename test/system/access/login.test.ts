@@ -209,6 +209,14 @@ test('login: cross-origin requests cannot use a session, and a revocation invali
   expect((await visitor.request(wiki)).next).toContain('prompt=login')
 })
 
+test('login: a user who is revoked until a later time gets an error page, not a redirect loop', async () => {
+  const { fixture, node, visitor } = await start()
+  const body = { sub: 'bob', issued_before: new Date(Date.now() + 3_600_000).toISOString() }
+  await new ApiClient(node).get('revokeTokens', { body })
+  const { status } = await visitor.request(await visitor.callbackUrl(fixture.url('wiki'), 'bob'))
+  expect(status).toBe(403)
+})
+
 test('login: an old session cookie that is set again after logout does not restore the session', async () => {
   const { fixture, visitor } = await start()
   const wiki = fixture.url('wiki')

@@ -8,7 +8,10 @@ import type { TokenVerifier, Verdict } from '../tokens/jwt-verifier.ts'
 import { type Denied, type FailedClaim, denyWrongTenant, denyMisusedShareLink } from './denial.ts'
 import type { RevokedTokens } from '../tokens/revoked-tokens.ts'
 import { KEYLESS } from '../tokens/tenant-verifiers.ts'
-import { readUnverifiedTenantId } from '../tokens/tenant-claim.ts'
+import type { PostdatedTokens } from '../tokens/postdated-tokens.ts'
+import { formatClaimTime } from '../../jwt/claims.ts'
+import { readPikoToken } from '../../jwt/piko-token.ts'
+import { isPostdated, POSTDATED_TOKEN_HINT } from '../../jwt/token-identity.ts'
 
 /** The identity of an admitted request or listener. */
 export interface Identity {
@@ -47,6 +50,7 @@ export interface PortGateOptions {
   readonly refusals: RefusalCounts
   readonly logger: Logger
   readonly revokedTokens: RevokedTokens
+  readonly postdatedTokens: PostdatedTokens
   /**
    * Ids of the tenants whose tunnels stay open after their token expires. '' stands for no tenant.
    */
@@ -58,6 +62,7 @@ export interface PortGateOptions {
  * cannot flood the log.
  */
 const CLAIM_LOG_INTERVAL_MS = 10_000
+const POSTDATED_LOG_INTERVAL_MS = 600_000
 /** Claim values are truncated to this length in logs. */
 const LOGGED_VALUE_LENGTH_MAX = 200
 
@@ -71,6 +76,7 @@ export class PortGate {
   verifyEnrolledAgentToken: ((token: string) => Verdict | undefined) | undefined
   private readonly options: PortGateOptions
   private readonly loggedClaims = new RepeatFilter(CLAIM_LOG_INTERVAL_MS)
+  private readonly loggedPostdated = new RepeatFilter(POSTDATED_LOG_INTERVAL_MS)
 
   constructor(options: PortGateOptions) {
     this.options = options
@@ -123,10 +129,10 @@ export class PortGate {
 
   /** Returns a denial if the token has been revoked, otherwise the unchanged outcome. */
   denyIfRevoked(outcome: Identity | Denied): Identity | Denied {
-    const isRevoked =
-      'grant' in outcome &&
-      outcome.grant !== undefined &&
-      this.options.revokedTokens.has(outcome.grant, outcome.tenantId)
+    if ('refused' in outcome || outcome.grant === undefined) return outcome
+    const nowMs = Date.now()
+    this.reportIfPostdated(outcome.grant, outcome.tenantId, nowMs)
+    const isRevoked = this.options.revokedTokens.has(outcome.grant, outcome.tenantId, nowMs)
     return isRevoked ? { refused: 'revoked-token' } : outcome
   }
 
@@ -165,8 +171,23 @@ export class PortGate {
   private findKeylessTenant(token: Credentials['token']): string {
     const { tenants } = this.options
     if (typeof token !== 'string' || tenants === undefined || tenants.size === 0) return ''
-    const tenantId = readUnverifiedTenantId(token)
+    const { tenantId = '' } = readPikoToken(token).restrictions
     return tenants.get(tenantId) === KEYLESS ? tenantId : ''
+  }
+
+  private reportIfPostdated(grant: Grant, tenantId: string, nowMs: number): void {
+    const { issuedAtMs = 0 } = grant
+    if (issuedAtMs <= nowMs) return
+    const { port, logger, postdatedTokens } = this.options
+    postdatedTokens.record(grant, tenantId, nowMs)
+    if (!isPostdated(issuedAtMs, nowMs) || !this.loggedPostdated.isNew(port, performance.now()))
+      return
+    logger.warn('token issued in the future', {
+      port,
+      subject: formatClaimValue(grant.subject ?? grant.aliases?.[0]),
+      iat: formatClaimTime(issuedAtMs / 1_000),
+      advice: `revoking this token needs --issued-before; ${POSTDATED_TOKEN_HINT}`,
+    })
   }
 
   private log({ claim, found, expected, subject }: FailedClaim): void {

@@ -1,7 +1,7 @@
 import { ISSUER_MISMATCH } from './issuer-metadata.ts'
 import { describeError, errorCode } from '#std/errors.ts'
 import { isObject } from '#std/shape.ts'
-import { formatClaimTime } from '../tokens/claims.ts'
+import { formatClaimTime } from '../../jwt/claims.ts'
 
 /** Why a login at the provider failed. */
 export interface ProviderFailure {

@@ -13,7 +13,8 @@ const HASHED = 'ann-lee-popy644c25oakaoz'
 function readGrant(mapping, claims) {
   const mappings = [{ claims: { sub: '*' }, ...mapping }]
   const { issuers } = loadValue(authSection, { issuers: [{ ...ISSUER, mappings }] })
-  return createMappedGrantReader(issuers[0])({ sub: 'u1', ...claims }, {})
+  const payload = { sub: 'u1', ...claims }
+  return createMappedGrantReader(issuers[0])({ claims: payload, unrounded: payload }, {})
 }
 
 test('account names are stable, and similar user names get different accounts', () => {

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { lowercaseEmail } from './claims.ts'
+import { lowercaseEmail } from '../../jwt/claims.ts'
 import type { Grant } from './grant.ts'
 
 /** An account has no `--` and no `-` at either end, so no prefix begins with another one. */

@@ -1,5 +1,5 @@
 import { isObject, isStringArray } from '#std/shape.ts'
-import type { Claims } from './claims.ts'
+import type { Claims } from '../../jwt/claims.ts'
 
 /** What a scoped admin token can be given access to. The names are the CLI's nouns. */
 const WRITABLE_RESOURCES = [

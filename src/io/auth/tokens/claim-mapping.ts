@@ -15,7 +15,7 @@ import {
   getEmailDomain,
   lowercaseEmail,
   parseDomainPattern,
-} from './claims.ts'
+} from '../../jwt/claims.ts'
 import type { FailedClaim } from '../gates/denial.ts'
 import type { Grant } from './grant.ts'
 import { readHosts } from './host-grant.ts'

@@ -1,12 +1,16 @@
 import { expect, test } from 'vitest'
+import { readPikoToken } from '../../jwt/piko-token.ts'
 import { allowsEndpoint, readGrant } from './grant.ts'
 
 const open = { requireEndpoints: false, keyFingerprint: 'f' }
 const strict = { ...open, requireEndpoints: true }
 
+const token = (claims) =>
+  readPikoToken(`e30.${Buffer.from(JSON.stringify(claims)).toString('base64url')}.`)
+
 /** Which of the two scopes a token's `piko` claim gives for the endpoint `orders`. */
 function scopes(piko: unknown, options = open): string {
-  const grant = readGrant(piko === undefined ? {} : { piko }, options)
+  const grant = readGrant(token({ piko }), options)
   if (grant === undefined) return 'malformed'
   const given = (['listen', 'connect'] as const).filter((scope) =>
     allowsEndpoint(grant, scope, 'orders'),
@@ -48,8 +52,8 @@ test.each([
 )
 
 test('a token without `exp` never expires', () => {
-  expect(readGrant({}, open)?.expiresAtMs).toBe(Number.POSITIVE_INFINITY)
-  expect(readGrant({ exp: 5 }, open)?.expiresAtMs).toBe(5_000)
+  expect(readGrant(token({}), open)?.expiresAtMs).toBe(Number.POSITIVE_INFINITY)
+  expect(readGrant(token({ exp: 5 }), open)?.expiresAtMs).toBe(5_000)
 })
 
 test.each([
@@ -60,5 +64,5 @@ test.each([
   [['read'], undefined],
   [undefined, undefined],
 ])('piko.admin: %j maps to the scope %s', (admin, scope) => {
-  expect(readGrant({ piko: { admin } }, open)?.admin).toBe(scope)
+  expect(readGrant(token({ piko: { admin } }), open)?.admin).toBe(scope)
 })

@@ -1,7 +1,8 @@
 import { isObject, isStringArray } from '#std/shape.ts'
 import { isScopedAdminToken, readScopedAdminClaim } from './admin-scopes.ts'
 import type { CallerSettings } from '../caller-settings.ts'
-import { getAliases, getClaimValues, type Claims } from './claims.ts'
+import type { PikoToken } from '../../jwt/piko-token.ts'
+import type { TokenIdentity } from '../../jwt/token-identity.ts'
 import { readHosts } from './host-grant.ts'
 import type { KeyLease } from '../keys/key-trust.ts'
 import { isShareLink, readLink } from './link-claim.ts'
@@ -83,7 +84,7 @@ export interface GrantContext {
 }
 
 /**
- * Parses the grant from a token's claims. Returns undefined if they are malformed.
+ * Derives the grant from a token. Returns undefined if its `piko` claim is malformed.
  *
  *     "piko": {
  *       "endpoints": ["orders", "team-a-*"],     both scopes; empty or absent: all endpoints
@@ -99,69 +100,49 @@ export interface GrantContext {
  * no endpoints. With `requireEndpoints`, an empty or absent `endpoints` allows no endpoints. Values
  * of `admin` other than `read` and `write` are ignored, as in the Go Piko.
  */
-export function readGrant(claims: Claims, context: GrantContext): Grant | undefined {
-  if (isShareLink(claims)) return readShareLinkGrant(claims, context)
-  if (isScopedAdminToken(claims)) return readScopedAdminGrant(claims, context)
-  const { piko: pikoClaim = {} } = claims
-  if (!isObject(pikoClaim)) return undefined
-  const { endpoints, listen, connect, hosts, targets, admin, tenant_id: tenantId } = pikoClaim
-  const lists = [endpoints, listen, connect, hosts, targets]
-  if (!lists.every((list) => list === undefined || list === null || isStringArray(list)))
-    return undefined
-  if (tenantId !== undefined && typeof tenantId !== 'string') return undefined
-  const adminScope = admin === 'read' || admin === 'write' ? admin : undefined
-  const isScoped = isStringArray(listen) || isStringArray(connect) || adminScope !== undefined
-  const listedEndpoints = isStringArray(endpoints) && endpoints.length > 0 ? endpoints : undefined
-  const defaultEndpoints =
-    listedEndpoints ?? (context.requireEndpoints || isScoped ? [] : undefined)
+export function readGrant(token: PikoToken, context: GrantContext): Grant | undefined {
+  const { exactClaims, restrictions } = token
+  if (isShareLink(exactClaims)) return readShareLinkGrant(token, context)
+  if (isScopedAdminToken(exactClaims)) return readScopedAdminGrant(token, context)
+  const { hosts: hostsClaim, admin } = isObject(exactClaims['piko']) ? exactClaims['piko'] : {}
+  const hosts = hostsClaim ?? []
+  if (restrictions.isMalformed || !isStringArray(hosts)) return undefined
+  const { endpoints = [], listen, connect, targets, tenantId, hasAdminClaim } = restrictions
+  const isScoped = listen !== undefined || connect !== undefined || hasAdminClaim
+  const allowsAll = endpoints.length === 0 && !isScoped && !context.requireEndpoints
   return {
-    listen: isStringArray(listen) ? listen : defaultEndpoints,
-    connect: isStringArray(connect) ? connect : defaultEndpoints,
-    hosts: isStringArray(hosts) ? readHosts(hosts) : [],
-    targets: isStringArray(targets) ? targets : undefined,
-    admin: adminScope,
-    tenantId: tenantId === '' ? undefined : tenantId,
-    ...readTokenIdentity(claims, context),
+    listen: allowsAll ? undefined : (listen ?? endpoints),
+    connect: allowsAll ? undefined : (connect ?? endpoints),
+    hosts: readHosts(hosts),
+    targets,
+    admin: admin === 'read' || admin === 'write' ? admin : undefined,
+    tenantId,
+    ...toVerifiedIdentity(token.identity, context),
   }
 }
 
-function readShareLinkGrant(claims: Claims, context: GrantContext): Grant | undefined {
-  const linkClaim = readLink(claims)
-  if (linkClaim === undefined) return undefined
+function readShareLinkGrant(token: PikoToken, context: GrantContext): Grant | undefined {
+  const linkClaim = readLink(token.exactClaims)
+  if (linkClaim === undefined || !Number.isFinite(token.identity.expiresAtMs)) return undefined
   const { host, endpointIds, tenantId } = linkClaim
   const noOtherPermissions = { listen: [], hosts: [], targets: [], admin: undefined }
-  const identity = readTokenIdentity(claims, context)
+  const identity = toVerifiedIdentity(token.identity, context)
   return { link: host, connect: endpointIds, tenantId, ...noOtherPermissions, ...identity }
 }
 
-function readScopedAdminGrant(claims: Claims, context: GrantContext): Grant | undefined {
-  const scopedClaim = readScopedAdminClaim(claims)
+function readScopedAdminGrant(token: PikoToken, context: GrantContext): Grant | undefined {
+  const scopedClaim = readScopedAdminClaim(token.exactClaims)
   const noOtherPermissions = { listen: [], connect: [], hosts: [], targets: [], admin: undefined }
-  return (
-    scopedClaim && { ...scopedClaim, ...noOtherPermissions, ...readTokenIdentity(claims, context) }
-  )
+  const identity = toVerifiedIdentity(token.identity, context)
+  return scopedClaim && { ...scopedClaim, ...noOtherPermissions, ...identity }
 }
 
-/** Extracts the part of a grant that identifies the token and its lifetime. */
-export function readTokenIdentity(
-  claims: Claims,
+/** Adds the key that verified a token to its identity, and the leeway to its lifetime. */
+export function toVerifiedIdentity(
+  identity: TokenIdentity,
   { keyFingerprint, keyLease, leewayMs = 0 }: GrantContext,
-  callerSettings?: CallerSettings,
-) {
-  const { exp, iat, sub } = claims
-  const aliases = getAliases(
-    claims,
-    callerSettings && [callerSettings.nameClaim, callerSettings.emailClaim],
-  )
-  return {
-    aliases: aliases.length === 0 ? undefined : aliases,
-    subject: typeof sub === 'string' ? sub : undefined,
-    tokenId: getClaimValues(claims, 'jti')[0],
-    issuedAtMs: typeof iat === 'number' ? iat * 1_000 : 0,
-    keyFingerprint,
-    keyLease,
-    expiresAtMs: typeof exp === 'number' ? exp * 1_000 + leewayMs : Number.POSITIVE_INFINITY,
-  }
+): TokenIdentity & Pick<Grant, 'keyFingerprint' | 'keyLease'> {
+  return { ...identity, keyFingerprint, keyLease, expiresAtMs: identity.expiresAtMs + leewayMs }
 }
 
 /** Returns the entry of `auth.issuers` that admitted the token, or '' if none did. */

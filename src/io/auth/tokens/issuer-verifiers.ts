@@ -1,6 +1,7 @@
-import { unverifiedClaims } from '../../net/http/token-claims.ts'
+import { unverifiedClaims } from '../../jwt/unverified-claims.ts'
 import { ClaimMapping } from './claim-mapping.ts'
-import { readTokenIdentity } from './grant.ts'
+import { readTokenIdentity } from '../../jwt/token-identity.ts'
+import { toVerifiedIdentity } from './grant.ts'
 import { getIssuerVariants } from '../keys/issuer-metadata.ts'
 import type { IssuerConfig } from '../issuer-settings.ts'
 import {
@@ -121,15 +122,19 @@ export const UNVERIFIED_ISSUER_CLAIM = 'iss (unverified)'
 /** Returns a GrantReader that applies the issuer's first matching mapping. */
 export function createMappedGrantReader(settings: IssuerConfig): GrantReader {
   const mappings = settings.mappings.map((mapping) => new ClaimMapping(mapping, settings))
-  return (claims, context) => {
+  return (payload, context) => {
+    const { claims } = payload
     for (const mapping of mappings) {
       const permissions = mapping.getPermissions(claims)
       if (permissions === undefined) continue
-      const identity = readTokenIdentity(claims, context, settings)
-      const accountAliases = mapping.getAccountAliases(claims)
-      if (accountAliases.length > 0)
-        identity.aliases = [...new Set([...(identity.aliases ?? []), ...accountAliases])]
-      return { ...identity, ...permissions, isMapped: true, callerSettings: settings }
+      const identity = readTokenIdentity(payload, [settings.nameClaim, settings.emailClaim])
+      const aliases = new Set([...(identity.aliases ?? []), ...mapping.getAccountAliases(claims)])
+      return {
+        ...toVerifiedIdentity({ ...identity, aliases: [...aliases] }, context),
+        ...permissions,
+        isMapped: true,
+        callerSettings: settings,
+      }
     }
     // The mapping that came closest is most likely the one meant for this token.
     const [closest] = mappings

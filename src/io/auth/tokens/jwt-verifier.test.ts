@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest'
 import { makeSigningKey, signToken } from '#test/support/auth/token-keys.ts'
 import { RecordingLogger } from '#test/support/piko/recording-logger.ts'
-import { readGrant } from './grant.ts'
 import { JwtVerifier, type JwtVerifierOptions } from './jwt-verifier.ts'
 import type { KeySource, RefreshOutcome } from '../keys/key-source.ts'
 import { StaticKeys } from '../keys/key-sources.ts'
@@ -57,7 +56,7 @@ test('a cached token is rejected once it expires', async () => {
 })
 
 test('a token from a third-party issuer must have `exp`', async () => {
-  const { outcome } = start({ readGrant })
+  const { outcome } = start({ readGrant: () => ({ expiresAtMs: Infinity }) })
   expect(await outcome(await signToken(signer, { exp: NOW_S + 60 }))).toBe('in')
   expect(await outcome(await signToken(signer, { exp: undefined }))).toBe('invalid-token')
 })
@@ -86,6 +85,12 @@ test.each([
   [{ piko: { Admin: true } }, { listen: undefined, connect: undefined }],
   [{ Piko: { Admin_Scopes: ['device:read'], Endpoints: 'none' } }, { refused: 'invalid-token' }],
   [{ Piko: { Link: 'a.test', Connect: 'a' }, Exp: NOW_S + 1 }, { refused: 'invalid-token' }],
+  [{ piko: { Connect: ['a'], TenantID: 't' } }, { connect: ['a'], tenantId: 't' }],
+  [{ piko: { tenant_id: 'a', TenantID: 't' } }, { tenantId: 'a' }],
+  [{ piko: { TenantID: 7 } }, { refused: 'invalid-token' }],
+  [{ piko: { tenant_id: null } }, { refused: 'invalid-token' }],
+  [{ Piko: { tenant_id: null } }, { tenantId: undefined }],
+  [{ piko: null }, { refused: 'invalid-token' }],
   [{ Piko: ['a'] }, { refused: 'invalid-token' }],
   [{ Exp: NOW_S + 1, Nbf: NOW_S }, { expiresAtMs: (NOW_S + 1) * 1_000 }],
   [{ Exp: NOW_S }, { refused: 'expired-token' }],

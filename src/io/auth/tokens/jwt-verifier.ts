@@ -5,8 +5,10 @@ import { describeError, errorCode } from '#std/errors.ts'
 import type { Denied, RefusalReason } from '../gates/denial.ts'
 import { FairQueue } from '#std/fair-queue.ts'
 import { isScopedAdminToken, SCOPED_TOKEN_FORMAT_HINT } from './admin-scopes.ts'
-import { normalizeClaimCase } from './claim-case.ts'
-import { type Claims, formatClaimTime } from './claims.ts'
+import { formatClaimTime } from '../../jwt/claims.ts'
+import { type PikoToken, readPikoToken } from '../../jwt/piko-token.ts'
+import { CLOCK_SKEW_MAX_MS, type TokenPayload } from '../../jwt/token-identity.ts'
+import { unroundedClaims } from '../../jwt/unverified-claims.ts'
 import { type Grant, type GrantContext, readGrant } from './grant.ts'
 import type { KeySource, RefreshOutcome } from '../keys/key-source.ts'
 import type { KeyLease, KeyTrust } from '../keys/key-trust.ts'
@@ -25,7 +27,7 @@ export type TokenVerifier = Pick<JwtVerifier, 'start' | 'isCached' | 'verify'>
 
 /** Derives the grant from a token whose signature is valid. */
 export type GrantReader = (
-  claims: Claims,
+  payload: TokenPayload,
   context: GrantContext,
   header: Readonly<Record<string, unknown>>,
 ) => Verdict
@@ -254,30 +256,32 @@ export class JwtVerifier {
         ...(issuer !== '' && { issuer: typeof issuer === 'string' ? issuer : issuer() }),
         ...(read !== undefined && { requiredClaims: ['exp'] }),
       })
-      if (read === undefined) return this.readOwnGrant(payload, context, nowMs)
+      if (read === undefined) return this.readOwnGrant(readPikoToken(token), context, nowMs)
       // Reject share links from third-party issuers: older releases ignore the `piko` claim in
       // these tokens and would accept them as bearer tokens.
       if (isShareLink(payload)) return THIRD_PARTY_SHARE_LINK_DENIAL
-      return read(payload, context, protectedHeader)
+      return read({ claims: payload, unrounded: unroundedClaims(token) }, context, protectedHeader)
     } catch (error) {
       if (!isClaimError(error))
         return errorToVerdict(error) ?? this.skipUnusableKey(verificationKey, error)
       const denial = denyClaim(error.claim, error.payload, this.options, nowMs)
       if (denial.refused !== 'expired-token' || read === undefined) return denial
-      const grant = read(error.payload, context, jose.decodeProtectedHeader(token))
+      const payload = { claims: error.payload, unrounded: unroundedClaims(token) }
+      const grant = read(payload, context, jose.decodeProtectedHeader(token))
       return 'refused' in grant ? denial : { ...denial, expiredToken: grant }
     }
   }
 
   /** Checks `exp` and `nbf` again, because the library knows only their lowercase names. */
-  private readOwnGrant(payload: Claims, context: GrantContext, nowMs: number): Verdict {
-    const claims = normalizeClaimCase(payload)
-    const { exp = Number.POSITIVE_INFINITY, nbf = 0 } = claims
+  private readOwnGrant(token: PikoToken, context: GrantContext, nowMs: number): Verdict {
+    const { identity, notBeforeMs, malformedTime, written } = token
     const { leewayMs = 0 } = context
-    const deny = (name: string): Denied => denyClaim(name, claims, this.options, nowMs)
-    if (typeof exp !== 'number' || exp * 1_000 + leewayMs <= nowMs) return deny('exp')
-    if (typeof nbf !== 'number' || nbf * 1_000 - leewayMs > nowMs) return deny('nbf')
-    return readGrant(claims, context) ?? deny('piko')
+    const deny = (name: string): Denied =>
+      denyClaim(name, { ...written, sub: identity.subject }, this.options, nowMs)
+    if (malformedTime !== undefined) return deny(malformedTime)
+    if (identity.expiresAtMs + leewayMs <= nowMs) return deny('exp')
+    if (notBeforeMs - leewayMs > nowMs) return deny('nbf')
+    return readGrant(token, context) ?? deny('piko')
   }
 
   /**
@@ -369,12 +373,6 @@ class VerificationLimiter {
 type ClaimExpectations = Pick<JwtVerifierOptions, 'audience' | 'issuer' | 'leewayMs'>
 
 /**
- * How far in the future `nbf` may be for the rejection to be retryable. Clock skew can plausibly be
- * this large.
- */
-const CLOCK_SKEW_MAX_MS = 300_000
-
-/**
  * Builds the denial for a correctly signed token with an invalid claim, including the actual and
  * expected values.
  */
@@ -402,7 +400,11 @@ function denyClaim(
   if (claim === 'piko' && isScopedAdminToken(claims))
     return buildDenial('invalid-token', value, SCOPED_TOKEN_FORMAT_HINT)
   if (claim === 'piko')
-    return buildDenial('invalid-token', value, 'an object with arrays of strings')
+    return buildDenial(
+      'invalid-token',
+      value,
+      'an object with arrays of strings, and a string in tenant_id',
+    )
   if (typeof value !== 'number') return buildDenial('invalid-token', value, 'a number of seconds')
   const valueMs = value * 1_000
   const found = formatClaimTime(valueMs / 1_000)

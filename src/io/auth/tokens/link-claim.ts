@@ -1,7 +1,7 @@
 import { validateEndpointId } from '../../net/endpoint-id.ts'
 import { normalizeHost, isHostOrWildcard } from '#std/host-name.ts'
 import { isObject, isStringArray } from '#std/shape.ts'
-import type { Claims } from './claims.ts'
+import type { Claims } from '../../jwt/claims.ts'
 
 /** The query parameter that carries a share link's token. */
 export const SHARE_LINK_PARAMETER = 'piko-link'
@@ -33,9 +33,8 @@ export function isShareLink({ piko: pikoClaim }: Claims): boolean {
 }
 
 /**
- * Parses a share link's claims. Returns undefined if they are malformed.
+ * Parses a share link's `piko` claim. Returns undefined if it is malformed.
  *
- *     "exp": 1798448400,
  *     "piko": { "link": "preview-42.example.com", "connect": "preview-42", "tenant_id": "acme" }
  *
  * `connect` is deliberately a string rather than a list. This makes releases without share link
@@ -43,8 +42,8 @@ export function isShareLink({ piko: pikoClaim }: Claims): boolean {
  * accept the token as an ordinary bearer token. Further endpoints of the host are therefore listed
  * in a separate property: `"also_connect": ["api-42"]`.
  */
-export function readLink({ piko: pikoClaim, exp }: Claims): ShareLinkClaim | undefined {
-  if (!isObject(pikoClaim) || typeof exp !== 'number' || !Number.isFinite(exp)) return undefined
+export function readLink({ piko: pikoClaim }: Claims): ShareLinkClaim | undefined {
+  if (!isObject(pikoClaim)) return undefined
   const {
     link,
     connect,

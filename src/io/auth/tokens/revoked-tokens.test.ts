@@ -52,3 +52,10 @@ test('RevokedTokens: revoking a key affects all of its tokens', () => {
   expect(tokens.has({ keyFingerprint: 'k', issuedAtMs: Number.MAX_VALUE }, 'acme', 0)).toBe(true)
   expect(tokens.has({ keyFingerprint: 'other' }, '', 0)).toBe(false)
 })
+
+test('RevokedTokens: a token counts as revoked while its iat is over five minutes ahead', () => {
+  const tokens = revoked({ claim: 'sub', value: 'device', tenantId: '' })
+  const token = { subject: 'device', issuedAtMs: NOW + 300_001 }
+  expect([tokens.has(token, '', NOW), tokens.has(token, '', NOW + 1)]).toEqual([true, false])
+  expect(tokens.has({ ...token, subject: 'other' }, '', NOW)).toBe(false)
+})

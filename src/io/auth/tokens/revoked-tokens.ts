@@ -1,6 +1,7 @@
 import { BoundedMap } from '#std/bounded-map.ts'
 import { type AccountGrant, findOwnAccount, toAccountName } from './account.ts'
-import { lowercaseEmail } from './claims.ts'
+import { lowercaseEmail } from '../../jwt/claims.ts'
+import { isPostdated } from '../../jwt/token-identity.ts'
 import { formatKeyFingerprint } from '../keys/key-fingerprint.ts'
 import type { KeyLease } from '../keys/key-trust.ts'
 
@@ -81,6 +82,13 @@ export class RevokedTokens {
     return tenantCutoffKey(tenantId)
   }
 
+  /** Returns the time of the tenant's deletion, or the later cutoff that it was given, or 0. */
+  getTenantCutoffMs(tenantId: string): number {
+    const key = tenantCutoffKey(tenantId)
+    const laterCutoffMs = this.revocationPeriods.get(key)?.get(key)?.issuedAtCutoffMs ?? 0
+    return Math.max(this.tenantCutoffs.get(tenantId) ?? 0, laterCutoffMs)
+  }
+
   /** Whether the token is revoked, or the operator has removed the key that verified it. */
   has(grant: Revocable, tenantId: string, nowMs = Date.now()): boolean {
     if (grant.keyLease?.isWithdrawn === true) return true
@@ -89,7 +97,7 @@ export class RevokedTokens {
 
   /** Returns the key of a revocation that applies to the token, or undefined if there is none. */
   findRevocationKey(grant: Revocable, tenantId: string, nowMs = Date.now()): string | undefined {
-    if (tenantId !== '' && this.isForDeletedTenant(grant, tenantId))
+    if (tenantId !== '' && this.isForDeletedTenant(grant, tenantId, nowMs))
       return tenantCutoffKey(tenantId)
     if (this.revocationPeriods.size === 0) return undefined
     const { tokenId, subject, name, email, aliases = [], issuedAtMs = 0 } = grant
@@ -108,9 +116,11 @@ export class RevokedTokens {
     return findForTenant('') ?? (tenantId === '' ? undefined : findForTenant(tenantId))
   }
 
-  private isForDeletedTenant({ keyLease, issuedAtMs = 0 }: Revocable, tenantId: string): boolean {
-    const cutoffMs = this.tenantCutoffs.get(tenantId)
-    return cutoffMs !== undefined && issuedAtMs <= cutoffMs && keyLease?.isPortKey === true
+  private isForDeletedTenant(grant: Revocable, tenantId: string, nowMs: number): boolean {
+    const { keyLease, issuedAtMs = 0 } = grant
+    if (keyLease?.isPortKey !== true) return false
+    const cutoffMs = this.getTenantCutoffMs(tenantId)
+    return cutoffMs > 0 && mayPrecede(issuedAtMs, cutoffMs, nowMs)
   }
 
   /**
@@ -153,13 +163,20 @@ export class RevokedTokens {
       normalizeKey(revocationKey({ claim, value, tenantId })),
     )
     for (const [key, period] of caseVariants ?? []) {
-      if (period.expiresAtMs > nowMs && issuedAtMs <= period.issuedAtCutoffMs) return key
+      if (period.expiresAtMs > nowMs && mayPrecede(issuedAtMs, period.issuedAtCutoffMs, nowMs))
+        return key
     }
     return undefined
   }
 }
 
-function tenantCutoffKey(tenantId: string): string {
+/** Whether a token may have been issued by the cutoff. A postdated token's age is unknown. */
+function mayPrecede(issuedAtMs: number, cutoffMs: number, nowMs: number): boolean {
+  return issuedAtMs <= cutoffMs || isPostdated(issuedAtMs, nowMs)
+}
+
+/** Builds the key of the revocation that a tenant's deletion implies. */
+export function tenantCutoffKey(tenantId: string): string {
   return `${tenantId}/deleted`
 }
 

@@ -190,8 +190,9 @@ export class LoginFlow {
     const authenticatedAtMs = Math.max(identity.authenticatedAtMs ?? nowMs, freshSinceMs ?? 0)
     const wasRevoked = (issuedAtMs: number): boolean =>
       this.options.isRevoked({ ...session, issuedAtMs, renewedAtMs: nowMs }, site)
-    if (wasRevoked(authenticatedAtMs) && !wasRevoked(nowMs))
-      return this.redirectToProvider({ site, path, browser }, true)
+    // A cutoff in the future would reject the new session too, and cause a redirect loop.
+    if (wasRevoked(nowMs)) return browserPage(REVOKED_PAGE)
+    if (wasRevoked(authenticatedAtMs)) return this.redirectToProvider({ site, path, browser }, true)
     if (this.sessions.buildSetCookie(session, '', nowMs, site.prefix).length > COOKIE_BYTES_MAX) {
       const reason = 'the claims required by the access rules do not fit in a cookie'
       return this.failurePage(createPublicFailure('refused', reason), site.url + path)
@@ -284,6 +285,12 @@ export class LoginFlow {
 }
 
 const LOGIN_REQUIRED = requestError(401, 'login required')
+
+const REVOKED_PAGE: BrowserPage = {
+  status: 403,
+  title: 'Access denied',
+  text: 'An administrator has revoked access for this account.',
+}
 
 const FORM_NOT_SENT_PAGE: BrowserPage = {
   status: 401,

@@ -6,7 +6,7 @@ import {
   readMetadata,
 } from '#io/auth/keys/issuer-metadata.ts'
 import { readDocument } from '#io/auth/keys/jwks-document.ts'
-import type { Claims } from '#io/auth/tokens/claims.ts'
+import type { Claims } from '#io/jwt/claims.ts'
 import type { Logger } from '#io/log/logger.ts'
 import { createProviderFetch, RESPONSE_BYTES_MAX } from '#io/auth/keys/provider-fetch.ts'
 import { ClientTlsFiles } from '#io/net/tls/client-tls-files.ts'

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto'
 import type { CallerSettings } from '#io/auth/caller-settings.ts'
-import type { Claims } from '#io/auth/tokens/claims.ts'
+import type { Claims } from '#io/jwt/claims.ts'
 import { type Caller, callerFromClaims, getCallerValues } from '../../ingress/access/caller.ts'
 import {
   type ClaimCondition,

@@ -1,8 +1,9 @@
 import { TOKEN_HEADER } from '#core/protocol/piko-headers.ts'
 import { DENIALS, type Denied } from '#io/auth/gates/denial.ts'
 import type { CallerSettings } from '#io/auth/caller-settings.ts'
-import { type Claims, getClaimValues } from '#io/auth/tokens/claims.ts'
-import { type Grant, type GrantContext, readTokenIdentity } from '#io/auth/tokens/grant.ts'
+import { type Claims, getClaimValues } from '#io/jwt/claims.ts'
+import { type Grant, type GrantContext, toVerifiedIdentity } from '#io/auth/tokens/grant.ts'
+import { readTokenIdentity, type TokenPayload } from '#io/jwt/token-identity.ts'
 import { type ProviderVerifier, UNVERIFIED_ISSUER_CLAIM } from '#io/auth/tokens/issuer-verifiers.ts'
 import { whenResolved } from '#io/auth/gates/port-gate.ts'
 import { headerValue, withoutHeader } from '#core/http/headers.ts'
@@ -12,7 +13,7 @@ import { ClientTlsFiles } from '#io/net/tls/client-tls-files.ts'
 import type { EdgeRequest } from '../../ingress/edge/edge-request.ts'
 import type { AccessMethod, AuthResult } from '../../ingress/access/access-method.ts'
 import type { Verdict, AccessRequest } from '../../ingress/access/access-request.ts'
-import { type Caller, callerFromClaims } from '../../ingress/access/caller.ts'
+import { type Caller, callerFromToken } from '../../ingress/access/caller.ts'
 import type { AccessRule } from '../../ingress/access/rules/settings.ts'
 import { matchPathPrefix, parseRequestPath, splitPath } from '#core/http/request-path.ts'
 import { selectRules } from '../../ingress/access/rules/rule-selection.ts'
@@ -230,11 +231,12 @@ const NO_PERMISSIONS = { listen: [], connect: [], hosts: [], admin: undefined, t
 /** Validates the claims of a provider token whose signature has been verified (RFC 9068 §2.2). */
 function readAccessToken(
   settings: CallerSettings,
-  claims: Claims,
+  payload: TokenPayload,
   context: GrantContext,
   header: Claims,
 ): AccessToken | Denied {
-  const identity = readTokenIdentity(claims, context)
+  const { claims } = payload
+  const identity = readTokenIdentity(payload, [settings.nameClaim, settings.emailClaim])
   const { subject } = identity
   const deny = (claim: string, actual: unknown, expected: string): Denied => ({
     refused: 'invalid-token',
@@ -252,9 +254,12 @@ function readAccessToken(
     return deny('cnf', claims['cnf'], 'a bearer token that is not sender-constrained')
   if (subject === undefined || subject === '') return deny('sub', claims['sub'], 'a name')
   return {
-    ...identity,
+    ...toVerifiedIdentity(identity, context),
     ...NO_PERMISSIONS,
-    caller: { ...callerFromClaims(claims, settings), keyFingerprint: context.keyFingerprint },
+    caller: {
+      ...callerFromToken(identity, claims, settings),
+      keyFingerprint: context.keyFingerprint,
+    },
     audiences: getClaimValues(claims, 'aud').map(normalizeAudience),
     scopes: getClaimValues(claims, 'scope' in claims ? 'scope' : 'scp').flatMap((scopes) =>
       scopes.split(' '),

@@ -1,7 +1,6 @@
 import { isHashedAccountName } from '#io/auth/tokens/account.ts'
 import { formatKeyFingerprint, isKeyFingerprint } from '#io/auth/keys/key-fingerprint.ts'
 import { revocationKey } from '#io/auth/tokens/revoked-tokens.ts'
-import { shapeValidator } from '#std/shape.ts'
 import {
   WRITE_RESULT_PROPERTIES,
   unknownTenantError,
@@ -20,7 +19,7 @@ import {
   formatTimestamp,
   type InferValue,
 } from '../../admin/api/schema.ts'
-import { defineRecordKind, recordHandler } from '../../state/records/record-kind.ts'
+import { recordHandler } from '../../state/records/record-kind.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import { parseTime } from '#io/net/parse-time.ts'
 import {
@@ -28,29 +27,27 @@ import {
   resolveTenant,
   unscopedTokenRequired,
 } from '../../admin/api/scoped-access.ts'
+import {
+  findCutoffWarning,
+  issuedBeforeSchema,
+  POSTDATED_TOKENS_CALL,
+  parseIssuedBefore,
+  REVOCATION,
+} from '../../admin/api/token-cutoffs.ts'
+import { createCallHandler } from '../../cluster/rpc/call.ts'
 import { RevokedConnections } from './revoked-connections.ts'
-
-/**
- * A token revocation, keyed by `revocationKey`. It applies to matching tokens issued up to
- * `sinceMs`.
- */
-const REVOCATION = defineRecordKind({
-  name: 'revocation',
-  parse: shapeValidator({ sinceMs: 'integer' }),
-  budget: 250_000,
-  revokesAccess: true,
-  outlivesTenant: (key, tenantId) => key.startsWith(`${tenantId}/`),
-})
 
 const revocationSchema = object(
   'Revocation',
   'A revocation of one or more tokens, enforced by all nodes.',
   {
     id: text(
-      'The revocation ID: `sub:device-1`, `jti:…` or `key:…`. Within a tenant: `acme/sub:…`.',
+      'The revocation ID: `sub:device-1`, `jti:…` or `key:…`. Within a tenant: `acme/sub:…`. ' +
+        '`acme/deleted` is the `issued_before` of a deleted tenant.',
     ),
     since: time(
-      'When the tokens were revoked. Tokens issued to the subject after this time are valid.',
+      'When the tokens were revoked, or `issued_before`. Tokens issued to the subject after this ' +
+        'time are valid.',
     ),
     expires_at: optional(time('When the revocation expires. Omitted if it never does.')),
   },
@@ -109,6 +106,7 @@ const request = object(
         text("Revoke only this tenant's tokens. Defaults to all tenants.", { maxLength: 64 }),
       ),
     ),
+    issued_before: issuedBeforeSchema,
     expires_at: optional(
       time(
         'When the revocation is deleted. Set this to the latest expiry time of the tokens ' +
@@ -123,7 +121,7 @@ export type RevocationsDocument = InferValue<typeof revocationListSchema>
 
 type RevocationContext = Pick<
   NodeServices,
-  'records' | 'table' | 'tenants' | 'events' | 'authentication'
+  'records' | 'table' | 'calls' | 'tenants' | 'events' | 'authentication'
 > & {
   readonly connections: RevokedConnections
 }
@@ -161,7 +159,8 @@ const revokeTokens = operation({
     'Within 2 s, all nodes reject the tokens on every port. They also close every tunnel, ' +
     'TCP connection, WebSocket and streaming response that was opened with a revoked token.',
   body: request,
-  auditFields: ({ jti, sub, key, tenant }) => ({
+  auditFields: ({ jti, sub, key, tenant, issued_before: issuedBefore }) => ({
+    ...(issuedBefore !== undefined && { 'issued-before': issuedBefore }),
     ...(key !== undefined && { 'revoked-key': key }),
     ...(jti !== undefined && { 'revoked-jti': jti }),
     ...(sub !== undefined && { 'revoked-sub': sub }),
@@ -185,6 +184,10 @@ const revokeTokens = operation({
         'the body needs either jti or sub',
       )
     }
+    if (sub === undefined && body.issued_before !== undefined)
+      return new ApiError('invalid-request', 'issued_before applies only to "sub"; omit it')
+    const issuedBeforeMs = parseIssuedBefore(body.issued_before)
+    if (issuedBeforeMs instanceof ApiError) return issuedBeforeMs
     const keyError = key && checkKeyRevocation(context, apiRequest, { key, tenantId })
     if (keyError) return keyError
     const expiresAtMs = expiresAt === undefined ? undefined : parseTime(expiresAt)
@@ -206,16 +209,29 @@ const revokeTokens = operation({
     // An expired token is still accepted within the clock skew leeway, so extend the revocation by
     // that leeway.
     const recordExpiresAtMs = expiresAtMs && expiresAtMs + Math.ceil(authentication.leewayMs)
-    const writeResult = await records.put(REVOCATION, id, { sinceMs: latestMs }, recordExpiresAtMs)
-    events.emit({ type: 'token.revoked', subject: value, tenantId, data: { claim } })
-    const { ended: closedCounts, missing: missingNodes } = await connections.countClusterWide(
-      id,
-      writeResult.missing_nodes ?? [],
+    // Repeating a revocation must not move its cutoff back.
+    const sinceMs = Math.max(
+      latestMs,
+      issuedBeforeMs,
+      records.get(REVOCATION, id)?.value.sinceMs ?? 0,
     )
+    const writeResult = await records.put(REVOCATION, id, { sinceMs }, recordExpiresAtMs)
+    events.emit({ type: 'token.revoked', subject: value, tenantId, data: { claim } })
+    const [{ ended: closedCounts, missing: missingNodes }, cutoffWarning] = await Promise.all([
+      connections.countClusterWide(id, writeResult.missing_nodes ?? []),
+      sub &&
+        findCutoffWarning(context, {
+          id,
+          cutoffMs: sinceMs,
+          issuedBeforeMs,
+          command: 'piko token revoke',
+        }),
+    ])
+    const accountWarning = tenantId === '' ? findAccountWarning(context, sub) : undefined
     return {
       id,
       ...closedCounts,
-      ...withWarning(writeResult, tenantId === '' ? findAccountWarning(context, sub) : undefined),
+      ...withWarning(withWarning(writeResult, accountWarning), cutoffWarning),
       ...(missingNodes.length > 0 && { missing_nodes: missingNodes }),
     }
   },
@@ -281,7 +297,7 @@ const restoreTokens = operation({
 export const revocations = defineFeature({
   operations: [listRevocations, revokeTokens, restoreTokens],
   build: (node) => {
-    const { records, table, tenants, events, authentication } = node
+    const { records, table, calls, tenants, events, authentication } = node
     const connections = new RevokedConnections(node)
     tenants.deleted.watchDeletions((tenantId, atMs) =>
       connections.onRevoked(authentication.revokedTokens.setTenantCutoff(tenantId, atMs)),
@@ -289,11 +305,15 @@ export const revocations = defineFeature({
     return {
       records,
       table,
+      calls,
       tenants,
       events,
       authentication,
       connections,
-      handlers: [connections.handler],
+      handlers: [
+        connections.handler,
+        createCallHandler(POSTDATED_TOKENS_CALL, (id) => authentication.postdatedTokens.find(id)),
+      ],
       recordHandlers: [
         recordHandler(REVOCATION, (id, record) => {
           if (record === undefined) return authentication.revokedTokens.delete(id)

@@ -1,7 +1,9 @@
+import { tenantCutoffKey } from '#io/auth/tokens/revoked-tokens.ts'
 import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
 import { shapeValidator } from '#std/shape.ts'
 import { checkPeersSupport } from '../../admin/api/api-error.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
+import { findCutoffWarning, REVOCATION } from '../../admin/api/token-cutoffs.ts'
 import { coversPattern } from '../../ingress/balancing/endpoint-pattern.ts'
 import type { WriteResult } from '../../state/records/record-backend.ts'
 import { defineRecordKind, recordHandler } from '../../state/records/record-kind.ts'
@@ -73,6 +75,17 @@ export class TenantDeletions {
   }
 
   /**
+   * Moves a deleted tenant's cutoff for tokens to a later time. It is stored as a revocation, so
+   * that an operator can undo a mistyped time. Resolves with undefined if nothing is stored.
+   */
+  async extendCutoff(id: string, issuedBeforeMs: number): Promise<WriteResult | undefined> {
+    const { records, tenants, authentication } = this.node
+    if (issuedBeforeMs === 0 || tenants.deleted.getDeletedAtMs(id) === 0) return undefined
+    const sinceMs = Math.max(issuedBeforeMs, authentication.revokedTokens.getTenantCutoffMs(id))
+    return records.put(REVOCATION, tenantCutoffKey(id), { sinceMs })
+  }
+
+  /**
    * Prepares an ID for a new tenant, and resolves with the warnings for its creation. There are
    * none unless an earlier tenant had the ID.
    */
@@ -83,7 +96,7 @@ export class TenantDeletions {
     const deletedAtMs = tenants.deleted.getDeletedAtMs(id)
     if (deletedAtMs === 0) return []
     // Within the second of the deletion, new tokens would have the same `iat` as the old ones.
-    const validFromMs = deletedAtMs - (deletedAtMs % ISSUE_TIME_STEP_MS) + ISSUE_TIME_STEP_MS
+    const validFromMs = nextIssueTimeMs(deletedAtMs)
     const waitMs = Math.min(validFromMs - Date.now(), ISSUE_TIME_STEP_MS)
     // Timers can fire a millisecond early.
     if (waitMs > 0) await SYSTEM_TIMERS.wait(waitMs + 1)
@@ -91,20 +104,27 @@ export class TenantDeletions {
       const { earliestMs } = await records.getClusterTime()
       await records.put(TENANT_REUSE, id, { atMs: Math.max(earliestMs, validFromMs) })
     }
-    return this.describeLeftovers(id, validFromMs)
+    return this.describeLeftovers(id)
   }
 
-  /** Warns about the issuer mappings that would let the former customer into a new tenant. */
-  describeMappings(id: string): string[] {
+  /** Warns about the tokens and issuer mappings that would let the former customer back in. */
+  async describeRemainingAccess(id: string, issuedBeforeMs = 0): Promise<string[]> {
+    const cutoffWarning = await findCutoffWarning(this.node, {
+      id: tenantCutoffKey(id),
+      cutoffMs: this.node.authentication.revokedTokens.getTenantCutoffMs(id),
+      issuedBeforeMs,
+      command: `piko tenant delete ${id}`,
+    })
     return listNames(
       `these issuer mappings still grant the tenant ID ${JSON.stringify(id)}, so change them ` +
         'and restart the nodes, or remove the former customer at the issuer',
       findTenantMappings(this.node.config, id),
-    )
+    ).concat(cutoffWarning ?? [])
   }
 
-  private describeLeftovers(id: string, validFromMs: number): string[] {
-    const { accessRules, records, table } = this.node
+  private async describeLeftovers(id: string): Promise<string[]> {
+    const { accessRules, records, table, authentication } = this.node
+    const validFromMs = nextIssueTimeMs(authentication.revokedTokens.getTenantCutoffMs(id))
     const rules = accessRules.all.filter(({ tenant }) => tenant !== '' && coversPattern(tenant, id))
     const numberRules = (isInherited: boolean): string[] =>
       rules
@@ -123,10 +143,15 @@ export class TenantDeletions {
       ),
       ...listNames('these access rules also apply to the new tenant', numberRules(false)),
       ...listNames('these blocks and revocations still apply', remainingRecords),
-      ...this.describeMappings(id),
+      ...(await this.describeRemainingAccess(id)),
       ...(versionError ? [`the old tokens and rules still work: ${versionError.message}`] : []),
     ]
   }
+}
+
+/** Returns the first whole second after a cutoff. */
+function nextIssueTimeMs(cutoffMs: number): number {
+  return cutoffMs - (cutoffMs % ISSUE_TIME_STEP_MS) + ISSUE_TIME_STEP_MS
 }
 
 /** Returns a warning that lists the names, or no warning if there are none. */

@@ -16,6 +16,7 @@ import {
 } from '../../admin/api/schema.ts'
 import { settingsToSchemas } from '../../admin/api/settings-schemas.ts'
 import { canAccessTenant, unscopedTokenRequired } from '../../admin/api/scoped-access.ts'
+import { issuedBeforeSchema, parseIssuedBefore } from '../../admin/api/token-cutoffs.ts'
 
 const { auth: authSection, limits: limitsSection } = tenantSection.fields
 const issuerSection = authSection.fields.issuers.of
@@ -174,7 +175,8 @@ export interface TenantStore {
   create(id: string, settings: TenantSettings, isScoped: boolean): WriteOutcome
   put(id: string, settings: TenantSettings): WriteOutcome
   update(id: string, update: TenantUpdate, isScoped: boolean): WriteOutcome
-  delete(id: string, isScoped: boolean): WriteOutcome
+  /** `issuedBeforeMs` is a later cutoff for the tenant's tokens, or 0. */
+  delete(id: string, isScoped: boolean, issuedBeforeMs: number): WriteOutcome
 }
 
 const params = { id: text('The tenant ID.', { maxLength: 64 }) }
@@ -292,11 +294,16 @@ const deleteTenant = operation({
     "Also deletes the tenant's enrolled agents, join keys, network services and captures. " +
     'Its tokens and access rules stay unusable, even for a new tenant with the same ID. If the ' +
     'status is 503, retry the request to complete the deletion. Without PostgreSQL, a scoped ' +
-    'token needs a quorum for it. `warnings` lists the issuer mappings that still grant the ID.',
+    'token needs a quorum for it. `warnings` lists the issuer mappings that still grant the ID, ' +
+    'and says if `issued_before` is needed. You can set that for an already deleted tenant.',
   params,
+  query: { issued_before: issuedBeforeSchema },
   response: writeResultSchema,
-  respond: async (store: TenantStore, { params: { id }, isScoped }) =>
-    explainQuorum(store.delete(id, isScoped), isScoped),
+  respond: async (store: TenantStore, { params: { id }, query, isScoped }) => {
+    const issuedBeforeMs = parseIssuedBefore(query.issued_before)
+    if (issuedBeforeMs instanceof ApiError) return issuedBeforeMs
+    return explainQuorum(store.delete(id, isScoped, issuedBeforeMs), isScoped)
+  },
 })
 
 /** A scoped write needs a quorum, to be sure that the tenant has no keys. Others do not. */

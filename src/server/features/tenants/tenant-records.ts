@@ -191,9 +191,11 @@ class TenantRecords {
     return result === undefined ? CONCURRENT_CHANGE_ERROR : this.toWrittenDocument(id, result)
   }
 
-  async delete(id: string, isScoped: boolean): WriteOutcome {
-    const { records, tenants } = this.node
+  async delete(id: string, isScoped: boolean, issuedBeforeMs: number): WriteOutcome {
+    const { records, tenants, table } = this.node
     if (tenants.isFromFile(id)) return configuredTenantError(id)
+    const versionError = checkPeersSupport(table, 'later-tenant-cutoffs', 'issued_before')
+    if (issuedBeforeMs > 0 && versionError !== undefined) return versionError
     // Delete the tenant record first, which revokes all access. If a later write fails, a retry
     // completes the deletion.
     const deleteResult = isScoped
@@ -201,10 +203,12 @@ class TenantRecords {
       : records.get(TENANT, id) && (await records.delete(TENANT, id))
     if (deleteResult instanceof ApiError) return deleteResult
     const cutoffResult = await this.deletions.storeCutoff(id, records.getDeletedAtMs(TENANT, id))
+    const extendResult = await this.deletions.extendCutoff(id, issuedBeforeMs)
     const cleanupResult = await records.deleteTenantRecords(id)
-    const writeResult = deleteResult ?? cutoffResult ?? cleanupResult
+    const writeResult = deleteResult ?? cutoffResult ?? extendResult ?? cleanupResult
     if (writeResult === undefined) return unknownTenantError(id)
-    return this.toWrittenDocument(id, writeResult, this.deletions.describeMappings(id))
+    const warnings = await this.deletions.describeRemainingAccess(id, issuedBeforeMs)
+    return this.toWrittenDocument(id, writeResult, warnings)
   }
 
   private async deleteIfKeyless(id: string): Promise<WriteResult | ApiError | undefined> {

@@ -1,12 +1,17 @@
 import { expect, test } from 'vitest'
 import { RevokedTokens } from '#io/auth/tokens/revoked-tokens.ts'
-import { callerFromClaims } from './caller.ts'
+import { readTokenIdentity } from '#io/jwt/token-identity.ts'
+import { callerFromToken } from './caller.ts'
 import { findUnmetCondition } from './rules/claim-conditions.ts'
 
 const USUAL = { nameClaim: '', emailClaim: '', groupsClaim: '', trustEmail: false }
 
 const caller = (claims, settings = {}) =>
-  callerFromClaims({ sub: 'x1', ...claims }, { ...USUAL, ...settings })
+  callerFromToken(
+    readTokenIdentity({ claims, unrounded: claims }),
+    { sub: 'x1', ...claims },
+    { ...USUAL, ...settings },
+  )
 
 test.each([
   [{ email: 'a@x', email_verified: true }, {}, 'a@x'],
@@ -16,11 +21,11 @@ test.each([
   [{ email: 'a@x', email_verified: false }, { trustEmail: true }, undefined],
   [{ upn: 'u@x', email_verified: false }, { emailClaim: 'upn', trustEmail: true }, 'u@x'],
   [{ upn: 'u@x', email_verified: true }, { emailClaim: 'upn' }, undefined],
-])('callerFromClaims: the email for claims %j and settings %j is %s', (claims, settings, email) => {
+])('callerFromToken: the email for claims %j and settings %j is %s', (claims, settings, email) => {
   expect(caller(claims, settings).email).toBe(email)
 })
 
-test('callerFromClaims: reads the name and groups from the configured claims', () => {
+test('callerFromToken: reads the name and groups from the configured claims', () => {
   const settings = { nameClaim: 'upn', groupsClaim: 'realm_access/roles' }
   const claims = { iss: 'https://id', upn: 'ann', groups: ['a'], realm_access: { roles: 'b' } }
   const named = { issuer: 'https://id', subject: 'x1', name: 'ann', groups: ['b'] }

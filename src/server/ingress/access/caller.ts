@@ -1,5 +1,5 @@
 import { type CallerSettings, getVerifiedEmail } from '#io/auth/caller-settings.ts'
-import { getAliases, type Claims, getClaimValues } from '#io/auth/tokens/claims.ts'
+import { getAliases, type Claims, getClaimValues } from '#io/jwt/claims.ts'
 import type { Revocable } from '#io/auth/tokens/revoked-tokens.ts'
 
 /**
@@ -18,10 +18,10 @@ export interface Caller extends Revocable {
 /** The maximum length of a subject (OpenID Connect Core §2). */
 const NAME_LENGTH_MAX = 255
 
-/** Builds a caller from the verified claims of a login, an access token or any other token. */
+/** Builds a caller from verified claims. Names must match exactly, because rules grant access. */
 export function callerFromClaims(claims: Claims, settings: CallerSettings): Caller {
   const { nameClaim, emailClaim, groupsClaim } = settings
-  const { iss, sub, iat } = claims
+  const { iss, sub } = claims
   const [name = ''] = nameClaim === '' ? [] : getClaimValues(claims, nameClaim)
   return {
     issuer: typeof iss === 'string' && iss.length <= NAME_LENGTH_MAX ? iss : undefined,
@@ -29,11 +29,20 @@ export function callerFromClaims(claims: Claims, settings: CallerSettings): Call
     name: name === '' || name.length > NAME_LENGTH_MAX ? undefined : name,
     email: getVerifiedEmail(claims, settings),
     groups: getClaimValues(claims, groupsClaim || 'groups'),
-    aliases: getAliases(claims, [nameClaim, emailClaim]),
+    aliases: getAliases(claims, [nameClaim, emailClaim]).filter((alias) => alias !== sub),
     claims,
-    tokenId: getClaimValues(claims, 'jti')[0],
-    issuedAtMs: typeof iat === 'number' ? iat * 1_000 : 0,
   }
+}
+
+/** Builds the caller of a verified token, which is revoked together with the token. */
+export function callerFromToken(
+  { tokenId, issuedAtMs, aliases = [] }: Revocable,
+  claims: Claims,
+  settings: CallerSettings,
+): Caller {
+  const caller = callerFromClaims(claims, settings)
+  const allAliases = new Set([...aliases, ...(caller.aliases ?? [])])
+  return { ...caller, tokenId, issuedAtMs, aliases: [...allAliases] }
 }
 
 /**

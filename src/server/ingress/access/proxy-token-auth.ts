@@ -7,12 +7,12 @@ import { whenResolved } from '#io/auth/gates/port-gate.ts'
 import type { ProxyGate } from '#io/auth/gates/proxy-gate.ts'
 import type { LocalReply } from '#io/net/http/local-reply.ts'
 import { withProxyPortHeader, wrongPortResponse } from '#io/net/http/port-routes.ts'
-import { unverifiedClaims } from '#io/net/http/token-claims.ts'
+import { readPikoToken } from '#io/jwt/piko-token.ts'
 import { splitRouteKey } from '../../base/tenants/route-key.ts'
 import type { AccessCheck, TokenResult } from './access-check.ts'
 import type { AuthResult } from './access-method.ts'
 import type { Verdict } from './access-request.ts'
-import { callerFromClaims } from './caller.ts'
+import { callerFromToken } from './caller.ts'
 
 /**
  * If validation fails on one of these claims, the token is not a Piko token. It is meant for
@@ -129,8 +129,9 @@ export class ProxyTokenAuth {
     if (check.tenantId !== splitRouteKey(check.routeKey).tenantId) return ANONYMOUS_AUTH_RESULT
     const cachedAuthResult = this.authResults.get(grant)
     if (cachedAuthResult !== undefined) return cachedAuthResult
-    const caller = callerFromClaims(
-      unverifiedClaims(rawToken),
+    const caller = callerFromToken(
+      grant,
+      readPikoToken(rawToken).exactClaims,
       grant.callerSettings ?? STATIC_KEY_CALLER_SETTINGS,
     )
     const authResult = { method: 'token', caller } as const

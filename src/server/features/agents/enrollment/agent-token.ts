@@ -1,5 +1,5 @@
 import type { Verdict } from '#io/auth/tokens/jwt-verifier.ts'
-import { unverifiedClaims } from '#io/net/http/token-claims.ts'
+import { unverifiedClaims } from '#io/jwt/unverified-claims.ts'
 import { agentKey, splitAgentKey } from '../agent-record.ts'
 import type { EnrolledAgent, AgentIndex } from './agent-index.ts'
 import type { Signer, SigningKeys } from './signing-keys.ts'

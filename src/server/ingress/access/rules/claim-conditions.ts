@@ -1,4 +1,4 @@
-import { getEmailDomain, lowercaseEmail, parseDomainPattern } from '#io/auth/tokens/claims.ts'
+import { getEmailDomain, lowercaseEmail, parseDomainPattern } from '#io/jwt/claims.ts'
 import { type Caller, getCallerValues } from '../caller.ts'
 
 /** A claim that a rule requires. */

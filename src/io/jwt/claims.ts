@@ -23,7 +23,7 @@ export function getClaimValues(claims: Claims, name: string): string[] {
 }
 
 /**
- * Returns other names an operator may know the subject by: its email addresses, a numeric `sub` as
+ * Returns the names that an operator may know the subject by: its email addresses, its `sub` as
  * text, and the values of `configuredClaims`. Aliases only revoke access, and never grant it.
  */
 export function getAliases(claims: Claims, configuredClaims: readonly string[] = []): string[] {
@@ -31,7 +31,7 @@ export function getAliases(claims: Claims, configuredClaims: readonly string[] =
   const emails = EMAIL_CLAIMS.flatMap(getFirstValue).filter((value) => value.includes('@'))
   const names = ['sub', ...configuredClaims].filter(Boolean).flatMap(getFirstValue)
   const aliases = new Set([...emails, ...names])
-  return [...aliases].filter((alias) => alias !== claims['sub'] && alias.length <= ALIAS_LENGTH_MAX)
+  return [...aliases].filter((alias) => alias.length <= ALIAS_LENGTH_MAX)
 }
 
 /** Maximum length of a subject name in a revocation. */
@@ -70,7 +70,7 @@ function findClaim(claims: Claims, name: string): unknown {
  * Whether the value is a number in the safe integer range. Larger integers lose precision when
  * parsed from JSON, so distinct ids could compare equal.
  */
-function isSafeNumber(value: unknown): value is number {
+export function isSafeNumber(value: unknown): value is number {
   return typeof value === 'number' && Math.abs(value) <= Number.MAX_SAFE_INTEGER
 }
 
