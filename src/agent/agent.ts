@@ -422,6 +422,7 @@ export class Agent implements Reloadable<AgentConfig> {
       password: config.password.reveal(),
       healthPath: config.health.path,
       pool: {
+        connectionsMax: clientSettings.maxConns || undefined,
         idleSocketsMax: maxIdleConns === -1 ? Number.POSITIVE_INFINITY : maxIdleConns,
         idleTimeoutMs: idleConnTimeoutMs,
         keepAliveMs: keepAliveTimeoutMs,

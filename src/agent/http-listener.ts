@@ -10,6 +10,7 @@ import {
   type HeadRewriteSettings,
   formatServiceHost,
 } from '#io/net/http/head-rewrite.ts'
+import type { ConnectionLimit } from '#io/net/pool/connection-limit.ts'
 import { HandshakeQueue } from '#io/net/pool/handshake-queue.ts'
 import { HealthCheck } from '#io/net/pool/health-check.ts'
 import { Http1AlpnProbe } from '#io/net/pool/http1-alpn-probe.ts'
@@ -21,7 +22,7 @@ import {
   AbandonedConnectionReaper,
   type TrackedConnection,
 } from '#io/net/socket/abandoned-connections.ts'
-import { type ServiceDialer, SocketDialer } from '#io/net/socket/socket-dialer.ts'
+import type { ServiceDialer } from '#io/net/socket/socket-dialer.ts'
 import { TlsDialer } from '#io/net/tls/tls-dialer.ts'
 import { isHostLabel, INVALID_HOST_LABEL_WARNING } from '#std/host-label.ts'
 import { RepeatFilter } from '#std/repeat-filter.ts'
@@ -31,13 +32,13 @@ import type { Stream } from '#core/yamux/session.ts'
 import { CLIENT_BUDGET } from '#io/mux/client-budget.ts'
 import { type RecordingOptions, RequestRecording } from './inspector/request-recording.ts'
 import { logExchange, summarizeExchange } from './service/exchange-log.ts'
-import { HOST_HINT, HostRejectionDetector } from './service/host-hint.ts'
+import { FORWARDED_FOR_HINT, HeaderRejectionDetector } from './service/header-rejection-detector.ts'
 import { Http2Pools } from './service/http2-pools.ts'
 import { PasswordGuard } from './service/password-guard.ts'
 import type { ServiceAddress } from './service/service-address.ts'
 import { FailureReasons } from './service/service-failure.ts'
 import { ServiceHealth } from './service/service-health.ts'
-import { ServiceHints } from './service/service-hints.ts'
+import { CONNECTION_LIMIT_HINT, ServiceHints } from './service/service-hints.ts'
 import { HEAD_BYTES_MAX, ServiceExchange } from './service/service-exchange.ts'
 import { type AgentCollector, ServiceTracer } from './service/service-trace.ts'
 import { WebSocketOriginCheck } from './service/websocket-origin-check.ts'
@@ -45,6 +46,9 @@ import { AgentTunnels, type AgentTunnelsOptions } from './resume/agent-tunnels.t
 
 /** Minimum interval between log lines for the same service failure. */
 const FAILURE_LOG_INTERVAL_MS = 60_000
+
+const WAITING_AT_LIMIT_HINT =
+  'requests are waiting because all connections that http_client.max_conns allows are in use'
 
 /** A request that has finished, with or without a response from the service. */
 export interface FinishedRequest {
@@ -70,7 +74,7 @@ export interface HttpListenerOptions {
   readonly healthPath: string
   readonly pool: Pick<
     SocketPoolOptions,
-    'idleSocketsMax' | 'idleTimeoutMs' | 'keepAliveMs' | 'ageMaxMs' | 'reuse'
+    'connectionsMax' | 'idleSocketsMax' | 'idleTimeoutMs' | 'keepAliveMs' | 'ageMaxMs' | 'reuse'
   >
   /** When to use HTTP/2: if the request or service needs it (`auto`), always, or never. */
   readonly http2: 'auto' | 'on' | 'off'
@@ -99,7 +103,7 @@ export class HttpListener implements TunnelGroupHandler {
   private readonly rewrite: HeadRewriter | undefined
   private readonly passwordGuard: PasswordGuard | undefined
   private readonly healthCheck: HealthCheck | undefined
-  private readonly hostRejectionDetector: HostRejectionDetector | undefined
+  private readonly rejectionDetector: HeaderRejectionDetector
   private readonly tracer: ServiceTracer
   private readonly http1Offer: Http1AlpnProbe | undefined
   private readonly http2: Http2Pools | undefined
@@ -108,6 +112,7 @@ export class HttpListener implements TunnelGroupHandler {
   isHostRejected = false
   private onIdle: (() => void) | undefined
   private readonly loggedFailures = new RepeatFilter(FAILURE_LOG_INTERVAL_MS)
+  private readonly createDialer = (): ServiceDialer => withTls(this.options, this.pool.limit)
 
   constructor(options: HttpListenerOptions) {
     this.options = options
@@ -125,6 +130,7 @@ export class HttpListener implements TunnelGroupHandler {
       ? new Http1AlpnProbe({
           ...connectionOptions,
           tls: serviceTls,
+          reserve: (request) => this.pool.limit.reserve(request),
           onHttp1Socket: adoptHttp1Socket,
         })
       : undefined
@@ -134,11 +140,14 @@ export class HttpListener implements TunnelGroupHandler {
       ...connectionOptions,
       flusher: tunnel.runtime.flusher,
       offer: http1Offer,
+      closeOtherIdle: () => this.http2?.closeIdle() === true,
     })
+    const { limit } = this.pool
     const mayBeHttp2 = http2 === 'on' || (http2 === 'auto' && (service.tls || service.h2c))
     this.http2 = mayBeHttp2
       ? new Http2Pools({
           ...connectionOptions,
+          limit,
           headBytesMax: HEAD_BYTES_MAX,
           onHttp1Socket: adoptHttp1Socket,
           offer: http1Offer,
@@ -154,15 +163,19 @@ export class HttpListener implements TunnelGroupHandler {
       basePath: service.basePath,
       logger,
     })
-    this.hostRejectionDetector =
-      options.rewrite.hostHeader === 'preserve' ? new HostRejectionDetector(host) : undefined
+    const preservesHost = options.rewrite.hostHeader === 'preserve'
+    this.rejectionDetector = new HeaderRejectionDetector(host, preservesHost)
     this.passwordGuard = options.password === '' ? undefined : new PasswordGuard(options.password)
-    this.healthCheck = createHealthCheck(options, this.rewrite)
-    this.service = new ServiceHealth({ ...connectionOptions, check: this.healthCheck })
-    this.hints = new ServiceHints(service, options.rewrite)
+    this.healthCheck = createHealthCheck(options, this.rewrite, limit)
+    this.service = new ServiceHealth({
+      ...connectionOptions,
+      dialer: limit,
+      check: this.healthCheck,
+    })
+    this.hints = new ServiceHints(service, options.rewrite, limit)
     this.webSocketCheck = new WebSocketOriginCheck({
       service,
-      dialer: () => createDialer(options),
+      dialer: this.createDialer,
       rewrite: this.rewrite,
     })
     this.tunnels = new AgentTunnels(tunnel, this)
@@ -191,6 +204,8 @@ export class HttpListener implements TunnelGroupHandler {
    */
   async drain(): Promise<void> {
     this.reapAbandonedConnections()
+    // A replacement listener has its own limit, so leave it the service's sockets.
+    if (this.options.pool.connectionsMax !== undefined) this.pool.close()
     const tunnelsDrained = this.tunnels.drain()
     if (this.exchanges.size > 0) {
       await new Promise<void>((resolve) => {
@@ -260,7 +275,8 @@ export class HttpListener implements TunnelGroupHandler {
   }
 
   /** Logs each failure reason at most once a minute, since every request may fail the same way. */
-  private onServiceFailure({ cause, reason }: ServiceFailure, { request }: ServiceExchange): void {
+  private onServiceFailure({ cause, reason }: ServiceFailure, exchange: ServiceExchange): void {
+    const { request, isConnectionRefused } = exchange
     // The health check has already logged this failure.
     if (reason === this.healthCheck?.failure) return
     const isUnreachable = cause === 'service_unreachable'
@@ -269,10 +285,16 @@ export class HttpListener implements TunnelGroupHandler {
       this.hints.recordFailure()
       if (request !== undefined) this.webSocketCheck.recordFailure(request)
     }
-    if (!this.loggedFailures.isNew(reason, performance.now())) return
+    const nowMs = performance.now()
+    let advice = cause === 'timeout' && this.pool.limit.hasWaiters ? WAITING_AT_LIMIT_HINT : ''
+    if (isConnectionRefused && this.pool.limit.hasOpenConnection) {
+      this.hints.connectionRefusedAtMs = nowMs
+      advice = CONNECTION_LIMIT_HINT
+    }
+    if (!this.loggedFailures.isNew(reason + advice, nowMs)) return
     const { endpointId, logger } = this.options.tunnel
     const message = isUnreachable ? 'service unreachable' : 'service failed'
-    logger?.warn(message, { 'endpoint-id': endpointId, reason })
+    logger?.warn(message, { 'endpoint-id': endpointId, reason, ...(advice !== '' && { advice }) })
   }
 
   private onExchangeClosed(exchange: ServiceExchange, durationMs: number): void {
@@ -310,22 +332,26 @@ export class HttpListener implements TunnelGroupHandler {
     this.hints.recordResponse(request, status, headers)
     this.webSocketCheck.recordResponse(request, status)
     if (status < 400) this.isHostRejected = false
-    if (this.hostRejectionDetector?.shouldWarn(status, request.headers) !== true) return
+    const hints = this.rejectionDetector.findHints(status, request.headers)
+    if (hints === undefined) return
     const { endpointId, logger } = this.options.tunnel
     const host = headerValue(request.headers, 'host')
-    this.isHostRejected = true
-    logger?.warn(HOST_HINT, { 'endpoint-id': endpointId, status, host })
+    for (const hint of hints) {
+      if (hint === FORWARDED_FOR_HINT) this.hints.isForwardedForRejected = true
+      else this.isHostRejected = true
+      logger?.warn(hint, { 'endpoint-id': endpointId, status, host })
+    }
   }
 
   private startRecording(stream: Stream): RequestRecording | undefined {
     if (this.options.recording === undefined) return undefined
-    const { service, serviceTls, http2, tunnel, recording, timeoutMs } = this.options
+    const { service, http2, tunnel, recording, timeoutMs } = this.options
     return new RequestRecording(stream, {
       ...recording,
       endpointId: tunnel.endpointId,
       destination: {
         service,
-        serviceTls,
+        dialer: this.createDialer,
         timeoutMs,
         isH2c: usesH2c(service, http2),
         rewrite: this.rewrite,
@@ -334,11 +360,11 @@ export class HttpListener implements TunnelGroupHandler {
   }
 }
 
-function createDialer({
-  service,
-  serviceTls,
-}: Pick<HttpListenerOptions, 'service' | 'serviceTls'>): ServiceDialer {
-  return service.tls ? new TlsDialer(serviceTls()) : new SocketDialer()
+function withTls(
+  { service, serviceTls }: Pick<HttpListenerOptions, 'service' | 'serviceTls'>,
+  dialer: ServiceDialer,
+): ServiceDialer {
+  return service.tls ? new TlsDialer(serviceTls(), undefined, dialer) : dialer
 }
 
 function usesH2c(service: ServiceAddress, http2: HttpListenerOptions['http2']): boolean {
@@ -351,12 +377,14 @@ function usesH2c(service: ServiceAddress, http2: HttpListenerOptions['http2']): 
 function createHealthCheck(
   { service, serviceTls, http2, healthPath, tunnel }: HttpListenerOptions,
   rewrite: HeadRewriter | undefined,
+  limit: ConnectionLimit,
 ): HealthCheck | undefined {
   if (healthPath === '') return undefined
   const headers = ['Host', formatServiceHost(service, service.tls)]
   return new HealthCheck({
     address: service,
-    dialer: () => createDialer({ service, serviceTls }),
+    limit,
+    dialer: (dialer) => withTls({ service, serviceTls }, dialer),
     probe: usesH2c(service, http2) ? probeHttp2 : undefined,
     target: `${service.basePath}${healthPath}`,
     headers: () => rewrite?.request('GET', headers) ?? headers,

@@ -35,6 +35,14 @@ const httpClientSection = section({
     default: '90s',
     help: 'How long an idle connection to the service is kept open for reuse.',
   }),
+  maxConns: integer({
+    default: 0,
+    min: 0,
+    help:
+      'Maximum number of connections to the service, for each worker. Further requests wait, ' +
+      'within the listener’s timeout. Each WebSocket, HTTP/2 connection and health check counts ' +
+      'as one. 0 means unlimited.',
+  }),
   maxIdleConns: integer({
     default: 1_000,
     min: -1,
@@ -295,6 +303,7 @@ export const listenerSection = section(
         response_headers: hasRules(httpSettings.responseHeaders),
         password: httpSettings.password.isSet,
         health: httpSettings.health.path !== '',
+        'http_client.max_conns': httpSettings.httpClient.maxConns > 0,
       }
       for (const [settingName, isSet] of Object.entries(httpOnlySettings)) {
         if (isSet)

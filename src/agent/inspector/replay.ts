@@ -6,8 +6,6 @@ import { formatRequestHead } from '#core/http1/head/head-writer.ts'
 import { type ResponseHandler, ResponseReader } from '#core/http1/response-reader.ts'
 import { encodeChunk, encodeLastChunk } from '#io/net/http/chunked-body.ts'
 import { decodeLatin1, encodeLatin1 } from '#io/net/http/latin1.ts'
-import { SocketDialer } from '#io/net/socket/socket-dialer.ts'
-import { TlsDialer } from '#io/net/tls/tls-dialer.ts'
 import { formatDuration } from '#std/duration.ts'
 import { describeError } from '#std/errors.ts'
 import { HEAD_BYTES_MAX } from '../service/service-exchange.ts'
@@ -112,15 +110,14 @@ function serializeRequest(request: RecordedRequest, head: RecordedRequest['head'
 }
 
 /** Connects to the service. `signal` cancels the dial or destroys the socket. */
-async function dial({ service, serviceTls }: Destination, signal: AbortSignal): Promise<Socket> {
-  const dialer = service.tls ? new TlsDialer(serviceTls()) : new SocketDialer()
+async function dial({ service, dialer }: Destination, signal: AbortSignal): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const onAbort = (): void => {
       cancel()
       reject(new Error(String(signal.reason)))
     }
     signal.addEventListener('abort', onAbort)
-    const cancel = dialer.dial(service, {}, (outcome) => {
+    const cancel = dialer().dial(service, {}, (outcome) => {
       signal.removeEventListener('abort', onAbort)
       if (outcome instanceof Error) reject(outcome)
       else resolve(addAbortSignal(signal, outcome).on('error', reject))

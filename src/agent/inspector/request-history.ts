@@ -1,7 +1,7 @@
 import type { RawHeaders } from '#core/http/headers.ts'
 import type { RequestHead } from '#core/http1/head/head-parser.ts'
 import type { HeadRewriter } from '#io/net/http/head-rewrite.ts'
-import type { ClientTls } from '#io/net/tls/client-tls.ts'
+import type { ServiceDialer } from '#io/net/socket/socket-dialer.ts'
 import { BoundedMap } from '#std/bounded-map.ts'
 import type { ServiceAddress } from '../service/service-address.ts'
 import { BodyBudget } from './body-budget.ts'
@@ -18,7 +18,7 @@ import {
 export interface Destination {
   readonly service: ServiceAddress
   /** TLS settings, used if the service uses TLS. */
-  readonly serviceTls: () => ClientTls
+  readonly dialer: () => ServiceDialer
   /** Whether the agent uses HTTP/2 without TLS for this service. */
   readonly isH2c: boolean
   /** Timeout for the response headers. 0 disables it. */

@@ -198,7 +198,8 @@ export class NetworkService {
       const immediateHandle = setImmediate(onDone, tls)
       return () => clearImmediate(immediateHandle)
     }
-    const dialer = tls ? new TlsDialer(tls, undefined, options.dialer) : options.dialer
+    const tcpDialer = this.socketPool?.limit ?? options.dialer
+    const dialer = tls ? new TlsDialer(tls, undefined, tcpDialer) : tcpDialer
     const timer = setTimeout(() => {
       cancelDial()
       onDone(describeServiceFailure(DIAL_TIMED_OUT, target, dialer))

@@ -34,6 +34,8 @@ const RECOVERY_MESSAGES: Readonly<Record<ProblemCode, string>> = {
   certificate: 'the certificate is ready',
   service: 'the service is accepting connections',
   host: 'the service is no longer rejecting the host name',
+  proxy: 'the service is no longer answering 400',
+  sockets: 'the service has refused no connection for a minute',
   scheme: 'the service is accepting plain HTTP',
   origin: 'the service is no longer rejecting the origin',
   websocket: 'the service is accepting WebSockets',

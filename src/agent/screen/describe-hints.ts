@@ -1,7 +1,9 @@
 import type { ActiveListener } from '../listener-set.ts'
 import { formatServiceAddress } from './access-hint.ts'
 
-type Hints = Partial<Record<'scheme' | 'host' | 'origin' | 'websocket', string>>
+type Hints = Partial<
+  Record<'scheme' | 'host' | 'proxy' | 'sockets' | 'origin' | 'websocket', string>
+>
 
 /**
  * Describes what a service appears to reject, and the remedy. Settings and flags get their own
@@ -20,6 +22,9 @@ export function describeHints({ config, listener }: ActiveListener, publicUrl?: 
   const problems: Hints = {}
   if (isHostRejected === true && !hints.isProbing)
     problems.host = hints.isWebpackRejection ? describeWebpack(host) : HOST_PROBLEM
+  if (hints.isForwardedForRejected && !hints.isProbing) problems.proxy = PROXY_PROBLEM
+  if (performance.now() - hints.connectionRefusedAtMs < SOCKETS_PROBLEM_TTL_MS)
+    problems.sockets = SOCKETS_PROBLEM
   if (hints.isOriginRejected) problems.origin = describeCsrf(origin)
   if (webSocketCheck?.isRejected === true) problems.websocket = describeWebSocket(origin, host)
   return problems
@@ -27,6 +32,15 @@ export function describeHints({ config, listener }: ActiveListener, publicUrl?: 
 
 const HOST_PROBLEM =
   'the service may be rejecting the public host name; if so, add\n--host-header rewrite'
+
+const PROXY_PROBLEM =
+  'if the service distrusts proxies, as Home Assistant does, make it trust this one, or add\n' +
+  '--request-headers.remove X-Forwarded-For'
+
+const SOCKETS_PROBLEM =
+  'the service refused a connection while others were open; if it has few sockets, add\n' +
+  '--http-client.max-conns <number>'
+const SOCKETS_PROBLEM_TTL_MS = 60_000
 
 /** Rewriting Host is not enough: webpack's live reload client connects to the local port. */
 function describeWebpack(host: string): string {

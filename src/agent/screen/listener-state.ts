@@ -12,6 +12,8 @@ export type ProblemCode =
   | 'certificate'
   | 'service'
   | 'host'
+  | 'proxy'
+  | 'sockets'
   | 'scheme'
   | 'origin'
   | 'websocket'

@@ -51,6 +51,11 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
     return getSender(this.request).address
   }
 
+  get forwardedClient(): string {
+    const { address, forwardedFor } = getSender(this.request)
+    return `${address} ${forwardedFor}`
+  }
+
   get needsDrain(): boolean {
     return this.socket.needsDrain
   }

@@ -140,6 +140,11 @@ export class Http2Pools {
     })
   }
 
+  /** Closes one idle connection. Returns false if there is none. */
+  closeIdle(): boolean {
+    return [this.dedicatedPool, this.overflowPool, this.sharedPool].some((pool) => pool.closeIdle())
+  }
+
   /** Closes all connections immediately. Requests waiting for one are dropped. */
   close(): void {
     for (const pool of [this.sharedPool, this.dedicatedPool, this.overflowPool]) pool.close()
@@ -159,11 +164,11 @@ export class Http2Pools {
   }
 
   private acquireHttp2(connectionRequest: ConnectionRequest, callback: Http2AcquireCallback): void {
-    const { request, isShareable } = connectionRequest
-    if (isShareable) this.sharedPool.acquire(callback, requiredWindowBytes(request))
+    const { request, isShareable, isActive } = connectionRequest
+    if (isShareable) this.sharedPool.acquire(callback, requiredWindowBytes(request), isActive)
     else if (this.hasDedicatedConnectionFor(request))
       this.acquireDedicated(connectionRequest, callback)
-    else this.overflowPool.acquire(callback, requiredWindowBytes(request))
+    else this.overflowPool.acquire(callback, requiredWindowBytes(request), isActive)
   }
 
   private acquireDedicated(
@@ -175,7 +180,7 @@ export class Http2Pools {
     const sender = getSender(request)
     this.dedicatedQuota.add(sender, isActive)
     if (handshakeQueue === undefined || this.hasIdleDedicatedConnectionFor(request))
-      return dedicatedPool.acquire(callback, bytes)
+      return dedicatedPool.acquire(callback, bytes, isActive)
     this.queuedCount += 1
     handshakeQueue.add(sender.address, (releaseSlot) => {
       this.queuedCount -= 1

@@ -41,7 +41,12 @@ import {
 import { admitRequest, admitResponse, LOW_MEMORY_REPLY } from './memory-admission.ts'
 import { RetryBuffer } from './retry-buffer.ts'
 import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts'
-import { buildFailureResponse, withFailureHeader, type FailureReasons } from './service-failure.ts'
+import {
+  buildFailureResponse,
+  isClosedByService,
+  withFailureHeader,
+  type FailureReasons,
+} from './service-failure.ts'
 import { type ReadOptions, readServiceRequest, type ServiceRequest } from './service-request.ts'
 import { ServiceResponse } from './service-response.ts'
 
@@ -146,6 +151,8 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   isCloseNotification = false
   /** True if the agent rejected the request itself, for example as invalid or unauthenticated. */
   isRefused = false
+  /** True if the service refused or closed a new connection without sending anything. */
+  isConnectionRefused = false
   requestBytes = 0
   private timeoutMs = 0
   slot = 0
@@ -419,6 +426,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     const mayHaveBeenProcessed = state.kind === 'forwarding' && state.mayHaveBeenProcessed
     const isCodeMisleading = mayHaveBeenProcessed && resetCode === ErrorCode.refusedStream
     const failure = this.options.failureReasons.lost(error, this.carrier?.isEstablished)
+    this.isConnectionRefused = this.carrier?.isEstablished !== true && isClosedByService(error)
     this.fail(failure, isCodeMisleading ? undefined : resetCode)
   }
 

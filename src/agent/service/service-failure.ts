@@ -15,6 +15,7 @@ import {
 import { formatSocketAddress } from '#io/net/socket/socket-dialer.ts'
 import { explainTlsFailure } from '#io/net/tls/explain-failure.ts'
 import { formatDuration } from '#std/duration.ts'
+import { errorCode } from '#std/errors.ts'
 import type { HostPort } from '#std/host-port.ts'
 
 /** Builds human-readable failure reasons for a missing or incomplete service response. */
@@ -60,6 +61,11 @@ export class FailureReasons {
     const timeoutText = `the listener's timeout of ${formatDuration(timeoutMs)}`
     return createFailure('timeout', `${this.name} did not respond within ${timeoutText}`)
   }
+}
+
+/** Whether the service refused, reset or (without an error) closed a connection. */
+export function isClosedByService(error: Error | undefined): boolean {
+  return error === undefined || /^(?:ECONNREFUSED|ECONNRESET|EPIPE)$/.test(errorCode(error) ?? '')
 }
 
 /** Builds the agent's error response. With `includesReason`, a header tells the node the reason. */

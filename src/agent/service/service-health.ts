@@ -2,12 +2,13 @@ import { Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { CHECK_INTERVAL_MS, CHECK_TIMEOUT_MS, type HealthCheck } from '#io/net/pool/health-check.ts'
 import { DIAL_TIMED_OUT } from '#io/net/socket/dial-failure.ts'
-import { SocketDialer } from '#io/net/socket/socket-dialer.ts'
+import { type ServiceDialer, SocketDialer } from '#io/net/socket/socket-dialer.ts'
 import type { ClientTls } from '#io/net/tls/client-tls.ts'
 import type { HostPort } from '#std/host-port.ts'
 
 export interface ServiceHealthOptions {
   readonly address: HostPort
+  readonly dialer?: ServiceDialer
   /** TLS settings, if the service uses TLS. */
   readonly tls: (() => ClientTls) | undefined
   /** An active health check. If set, its result replaces passive health tracking. */
@@ -27,7 +28,7 @@ export interface ServiceHealthOptions {
  */
 export class ServiceHealth {
   private readonly options: ServiceHealthOptions
-  private readonly dialer = new SocketDialer()
+  private readonly dialer: ServiceDialer
   private state: 'unknown' | 'up' | 'down' = 'unknown'
   private timer: NodeJS.Timeout | undefined
   private isChecking = false
@@ -37,6 +38,7 @@ export class ServiceHealth {
 
   constructor(options: ServiceHealthOptions) {
     this.options = options
+    this.dialer = options.dialer ?? new SocketDialer()
   }
 
   /** Whether the service is reachable. Undefined until the first request. */

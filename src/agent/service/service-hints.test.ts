@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:https'
 import { expect, onTestFinished, test } from 'vitest'
 import { readCertificate, TestCa } from '#test/support/tls/certificates.ts'
+import { SocketDialer } from '#io/net/socket/socket-dialer.ts'
 import { ServiceHints } from './service-hints.ts'
 
 test('ServiceHints: detects that a plain HTTP service has switched to HTTPS', async () => {
@@ -11,6 +12,7 @@ test('ServiceHints: detects that a plain HTTP service has switched to HTTPS', as
   const hints = new ServiceHints(
     { host: '127.0.0.1', port: service.address().port, tls: false },
     { hostHeader: 'preserve', requestHeaders: { set: [], setFromFile: [], remove: [] } },
+    new SocketDialer(),
   )
   hints.recordResponse({ method: 'GET', headers: [] }, 403, [])
   for (const isProbing of [false, true]) {

@@ -3,7 +3,7 @@ import { connect as connectTls } from 'node:tls'
 import { headerValue, type RawHeaders } from '#core/http/headers.ts'
 import type { HeadRewriteSettings } from '#io/net/http/head-rewrite.ts'
 import { CHECK_TIMEOUT_MS } from '#io/net/pool/health-check.ts'
-import { SocketDialer } from '#io/net/socket/socket-dialer.ts'
+import type { ServiceDialer } from '#io/net/socket/socket-dialer.ts'
 import { UNVERIFIED_SERVICE_OPTIONS } from '#io/net/tls/client-tls.ts'
 import type { ServiceAddress } from './service-address.ts'
 import { isSameOrigin } from './websocket-origin-check.ts'
@@ -22,6 +22,10 @@ const PLAINTEXT_400_SERVERS = /^(?:$|nginx|openresty|apache)/i
 /** After this many consecutive failures, a plain HTTP service may have switched to HTTPS. */
 const REPROBE_FAILURES = 2
 
+export const CONNECTION_LIMIT_HINT =
+  'the service refused a connection while others were open; if it has few sockets, set or lower ' +
+  '--http-client.max-conns (http_client.max_conns in the configuration file)'
+
 /** Infers from an HTTP service's responses that the listener needs different settings. */
 export class ServiceHints {
   /** Whether a service that is addressed with http:// has completed a TLS handshake. */
@@ -32,7 +36,12 @@ export class ServiceHints {
   isWebpackRejection = false
   /** Whether a TLS probe is under way, so that the cause of a 400 is still unknown. */
   isProbing = false
+  /** Whether the service's first responses were 400s, which X-Forwarded-For may have caused. */
+  isForwardedForRejected = false
+  /** When the service last refused a connection while others were open. */
+  connectionRefusedAtMs = Number.NEGATIVE_INFINITY
   private readonly service: ServiceAddress
+  private readonly dialer: ServiceDialer
   /** False if Origin cannot be the cause of a 403, or once the service has accepted it. */
   private mayRejectOrigin: boolean
   private isProbeDue = false
@@ -41,10 +50,15 @@ export class ServiceHints {
   /** Failures since the last plain HTTP response. Undefined until there has been one. */
   private failureStreak: number | undefined
 
-  constructor(service: ServiceAddress, { hostHeader, requestHeaders }: HeadRewriteSettings) {
+  constructor(
+    service: ServiceAddress,
+    { hostHeader, requestHeaders }: HeadRewriteSettings,
+    dialer: ServiceDialer,
+  ) {
     const { set, setFromFile, remove } = requestHeaders
     const changedNames = [...remove, ...[...set, ...setFromFile].map(([name]) => name)]
     this.service = service
+    this.dialer = dialer
     this.mayRejectOrigin =
       hostHeader !== 'preserve' && !changedNames.some((name) => name.toLowerCase() === 'origin')
   }
@@ -62,7 +76,7 @@ export class ServiceHints {
       this.isProbeDue ||= PLAINTEXT_400_SERVERS.test(headerValue(headers, 'server') ?? '')
       return
     }
-    this.expectsTls = false
+    this.expectsTls = this.isForwardedForRejected = false
     this.failureStreak = 0
     this.mayProbe = false
     if (!this.mayRejectOrigin || !isSameOriginWrite(request)) return
@@ -79,7 +93,7 @@ export class ServiceHints {
     const finish = (): void => {
       this.isProbing = false
     }
-    new SocketDialer().dial(this.service, {}, (result) => {
+    this.dialer.dial(this.service, {}, (result) => {
       if (!(result instanceof Socket)) return finish()
       // No data is sent, so the certificate does not matter.
       const options = { ...UNVERIFIED_SERVICE_OPTIONS, socket: result, rejectUnauthorized: false }

@@ -50,9 +50,10 @@ const httpCommand = defineCommand({
       generatedPassword === undefined ? flags.password : new SecretText(generatedPassword)
     const defaults = loadValue(agentHttpConfig, {})
     const connect = { ...defaults.connect, ...config.connect }
+    const httpClient = { ...defaults.httpClient, ...config.httpClient }
     const { runShare } = await import('../share/run-share.ts')
     return runShare(invocation, {
-      config: fromHttpConfig({ ...defaults, ...config, connect, password }, [
+      config: fromHttpConfig({ ...defaults, ...config, connect, httpClient, password }, [
         { endpointId: '', addr },
       ]),
       service,

@@ -27,6 +27,7 @@ export const httpShareConfig = section({
   requestHeaders,
   responseHeaders,
   timeoutMs,
+  httpClient: section({ maxConns: agentHttpConfig.fields.httpClient.fields.maxConns }),
   tls,
   ...tcpShareConfig.fields,
 })

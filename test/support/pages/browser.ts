@@ -42,9 +42,9 @@ export async function launchChromium(hostRules: string): Promise<Browser> {
 }
 
 /** Opens a page that shares no cookies and no cache with any other. Closed after the test. */
-export async function openPage(): Promise<Page> {
+export async function openPage(options = {}): Promise<Page> {
   browser ??= launchChromium(`MAP ${OTHER_SITE} 127.0.0.1`)
-  const context = await (await browser).newContext()
+  const context = await (await browser).newContext(options)
   context.setDefaultTimeout(WAIT_TIMEOUT_MS)
   onTestFinished(async () => context.close())
   return context.newPage()

@@ -6,7 +6,11 @@ import { networkInterfaces, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text as readAll } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { HOST_HINT } from '#agent/service/host-hint.ts'
+import {
+  FORWARDED_FOR_HINT,
+  HOST_HINT,
+  INVALID_HOST_HINT,
+} from '#agent/service/header-rejection-detector.ts'
 import { dial, forward } from '#sdk/index.ts'
 import { eventually } from '../../support/runner/eventually.ts'
 import { send } from '../../support/http/http-client.ts'
@@ -179,6 +183,26 @@ test.each([
     expect(log.count(HOST_HINT)).toBe(count)
   },
 )
+
+test.each([
+  ['preserve', 400, [1, 1]],
+  ['rewrite', 400, [0, 1]],
+  ['preserve', 403, [1, 0]],
+])(
+  'with host_header %s, a %i gets %j hints about Host and X-Forwarded-For',
+  async (hostHeader, status, counts) => {
+    const { proxy, log } = await byAgent(await listening(), { hostHeader })
+    await send(proxy, { path: `/${status}` })
+    expect([log.count(HOST_HINT), log.count(FORWARDED_FOR_HINT)]).toEqual(counts)
+  },
+)
+
+test('a 400 for an invalid host name gets one hint, even after successful requests', async () => {
+  const { proxy, log } = await byAgent(await listening())
+  await send(proxy)
+  for (let i = 0; i < 2; i++) await send(proxy, { path: '/400', headers: { host: 'orders_api' } })
+  expect(log.count(INVALID_HOST_HINT)).toBe(1)
+})
 
 test('a reload applies a changed request header value', async () => {
   const addr = await listening()

@@ -5,6 +5,7 @@ import type { RawHeaders } from '#core/http/headers.ts'
 import { describeError } from '#std/errors.ts'
 import { describeServiceFailure } from '../socket/dial-failure.ts'
 import type { ServiceDialer, SocketAddress } from '../socket/socket-dialer.ts'
+import { ConnectionLimit } from './connection-limit.ts'
 import { skipFirstPendingReadCheck } from '../tls/pending-read-check.ts'
 
 export const CHECK_INTERVAL_MS = 10_000
@@ -12,8 +13,9 @@ export const CHECK_TIMEOUT_MS = 5_000
 
 export interface HealthCheckOptions {
   readonly address: SocketAddress
-  /** Returns the dialer to use. Called for every health check. */
-  readonly dialer: () => ServiceDialer
+  readonly limit?: ConnectionLimit
+  /** Returns the dialer to use, given the limit's TCP dialer. Called for every health check. */
+  readonly dialer: (tcpDialer: ServiceDialer) => ServiceDialer
   /** Sends the GET request and resolves with its status. Defaults to HTTP/1.1. */
   readonly probe?: typeof probeHttp1 | undefined
   readonly target: string
@@ -34,7 +36,9 @@ export function isHealthPath(path: string): boolean {
 export class HealthCheck {
   private readonly options: HealthCheckOptions
   private timer: NodeJS.Timeout | undefined
-  private cancel = (): void => {}
+  private readonly limit: ConnectionLimit
+  /** Set while a check runs or waits for a connection slot. */
+  private cancel: (() => void) | undefined
   /** Whether the last health check passed. Undefined until the first check completes. */
   isUp: boolean | undefined
   /** Why the last check failed. While this is set, requests are routed to other listeners. */
@@ -42,6 +46,7 @@ export class HealthCheck {
 
   constructor(options: HealthCheckOptions) {
     this.options = options
+    this.limit = options.limit ?? new ConnectionLimit()
   }
 
   start(): void {
@@ -51,17 +56,24 @@ export class HealthCheck {
 
   stop(): void {
     clearInterval(this.timer)
-    this.cancel()
+    this.cancel?.()
   }
 
+  /** A busy service is not unhealthy, so the last result stands while a check waits for a slot. */
   private check(): void {
+    this.cancel ??= this.limit.reserve({
+      start: (dialer) => this.send(this.options.dialer(dialer)),
+    })
+  }
+
+  /** Sends the request. Returns a function that cancels it. */
+  private send(dialer: ServiceDialer): () => void {
     const { address, probe = probeHttp1, target, headers } = this.options
-    const dialer = this.options.dialer()
     let socket: Socket | undefined
     let isDone = false
     const finishCheck = (failure: string | undefined): void => {
       if (isDone) return
-      this.cancel()
+      this.cancel?.()
       this.recordResult(failure)
     }
     const timeout = setTimeout(() => finishCheck('no response within 5s'), CHECK_TIMEOUT_MS).unref()
@@ -74,7 +86,8 @@ export class HealthCheck {
         (error: unknown) => finishCheck(describeError(error)),
       )
     })
-    this.cancel = () => {
+    return () => {
+      this.cancel = undefined
       isDone = true
       clearTimeout(timeout)
       if (socket === undefined) cancelDial()

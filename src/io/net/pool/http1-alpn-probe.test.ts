@@ -6,6 +6,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { readCertificate, TestCa } from '#test/support/tls/certificates.ts'
 import { eventually } from '#test/support/runner/eventually.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
+import { ConnectionLimit } from './connection-limit.ts'
 import { Http1AlpnProbe } from './http1-alpn-probe.ts'
 
 const authority = new TestCa()
@@ -20,7 +21,14 @@ async function start(protocols: string[] | undefined) {
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const address = { host: '127.0.0.1', port: (server.address() as AddressInfo).port }
   const onHttp1Socket = vi.fn((socket) => socket.destroy())
-  const offer = new Http1AlpnProbe({ address, tls: () => tls, keepAliveMs: 0, onHttp1Socket })
+  const reserve = (request) => new ConnectionLimit().reserve(request)
+  const offer = new Http1AlpnProbe({
+    address,
+    reserve,
+    tls: () => tls,
+    keepAliveMs: 0,
+    onHttp1Socket,
+  })
   onTestFinished(() => {
     offer.close()
     server.close()

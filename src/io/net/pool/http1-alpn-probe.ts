@@ -3,11 +3,15 @@ import { TLSSocket } from 'node:tls'
 import { errorCode } from '#std/errors.ts'
 import type { HostPort } from '#std/host-port.ts'
 import { DIAL_TIMED_OUT, DIAL_TIMEOUT_MS, isDialFailure } from '../socket/dial-failure.ts'
+import type { ServiceDialer } from '../socket/socket-dialer.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
 import { TlsDialer } from '../tls/tls-dialer.ts'
+import type { ConnectionLimit } from './connection-limit.ts'
 
 export interface Http1ProbeOptions {
   readonly address: HostPort
+  /** Runs a dial once the service's connection limit permits it. */
+  readonly reserve: ConnectionLimit['reserve']
   /** Returns the current TLS settings. Called for every dial. */
   readonly tls: () => ClientTls
   /** The TCP keep-alive interval; 0 disables it. */
@@ -64,7 +68,7 @@ export class Http1AlpnProbe {
     const { state } = this
     if (state.kind === 'offered') return callback(true)
     if (state.kind === 'unknown' || performance.now() >= state.expiresAtMs) {
-      this.cancelDial ??= this.dial()
+      this.cancelDial ??= this.options.reserve({ start: (dialer) => this.dial(dialer) })
     }
     if (state.kind === 'unknown') this.callbacks.push(callback)
     else callback(false)
@@ -84,7 +88,7 @@ export class Http1AlpnProbe {
     this.cancelDial?.()
   }
 
-  private dial(): () => void {
+  private dial(dialer: ServiceDialer): () => void {
     const { address, tls, keepAliveMs } = this.options
     const options = {
       allowHalfOpen: true,
@@ -96,7 +100,7 @@ export class Http1AlpnProbe {
       cancel()
       this.onDialled(DIAL_TIMED_OUT)
     }, DIAL_TIMEOUT_MS)
-    const cancel = new TlsDialer(tls(), 'http/1.1').dial(address, options, (outcome) => {
+    const cancel = new TlsDialer(tls(), 'http/1.1', dialer).dial(address, options, (outcome) => {
       clearTimeout(timeout)
       this.onDialled(outcome)
     })

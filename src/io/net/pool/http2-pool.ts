@@ -5,8 +5,9 @@ import type { HostPort } from '#std/host-port.ts'
 import { formatServiceHost } from '../http/head-rewrite.ts'
 import { BatchFlusher } from '../loop/batch-flusher.ts'
 import { DIAL_TIMED_OUT, DIAL_TIMEOUT_MS } from '../socket/dial-failure.ts'
-import { SocketDialer } from '../socket/socket-dialer.ts'
+import type { ServiceDialer } from '../socket/socket-dialer.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
+import { ConnectionLimit } from './connection-limit.ts'
 import { Http2Error, requiresHttp1 } from './http2-error.ts'
 import { PooledHttp2Connection } from './pooled-http2-connection.ts'
 
@@ -14,6 +15,7 @@ export interface Http2PoolOptions {
   readonly address: HostPort
   /** Returns the current TLS settings for each dial. Undefined for a plaintext service. */
   readonly tls: (() => ClientTls) | undefined
+  readonly limit?: ConnectionLimit
   readonly headBytesMax: number
   readonly idleTimeoutMs: number
   /** The maximum connection age; 0 means unlimited. */
@@ -37,13 +39,15 @@ export interface Http2PoolOptions {
 export type Http2AcquireCallback = (outcome: PooledHttp2Connection | 'http/1.1' | Error) => void
 
 interface PendingDial {
-  readonly timeout: NodeJS.Timeout
+  /** Starts when the connection limit permits the dial. */
+  timeout?: NodeJS.Timeout
   cancel: () => void
 }
 
 interface Waiter {
   readonly callback: Http2AcquireCallback
   readonly creditBytes: number
+  readonly isActive: (() => boolean) | undefined
 }
 
 const STREAMS_MAX = 1_000
@@ -61,7 +65,7 @@ const AGE_JITTER = 0.2
  */
 export class Http2Pool {
   private readonly options: Http2PoolOptions
-  private readonly dialer = new SocketDialer()
+  private readonly limit: ConnectionLimit
   private readonly flusher = new BatchFlusher()
   private readonly streamsMax: number
   private readonly connections = new Set<PooledHttp2Connection>()
@@ -70,6 +74,7 @@ export class Http2Pool {
 
   constructor(options: Http2PoolOptions) {
     this.options = options
+    this.limit = options.limit ?? new ConnectionLimit()
     this.streamsMax = options.streamsMax ?? STREAMS_MAX
   }
 
@@ -88,13 +93,21 @@ export class Http2Pool {
 
   /**
    * Acquires a connection, dialling if needed. `creditBytes` must fit in a connection's initial
-   * window. `callback` may run synchronously.
+   * window. `callback` may run synchronously, and may never run once `isActive` returns false.
    */
-  acquire(callback: Http2AcquireCallback, creditBytes = 0): void {
+  acquire(callback: Http2AcquireCallback, creditBytes = 0, isActive?: () => boolean): void {
     const connection = this.findAvailable(creditBytes)
     if (connection !== undefined) return callback(connection)
-    this.waiters.push({ callback, creditBytes })
+    while (this.waiters[0]?.isActive?.() === false) this.waiters.shift()
+    this.waiters.push({ callback, creditBytes, isActive })
     this.dialIfFull()
+  }
+
+  /** Closes one idle connection. Returns false if there is none. */
+  closeIdle(): boolean {
+    const connection = [...this.connections].find(({ isIdle }) => isIdle)
+    connection?.retire()
+    return connection !== undefined
   }
 
   /** Closes all connections immediately. Pending callbacks are never called. */
@@ -120,8 +133,20 @@ export class Http2Pool {
   }
 
   private dial(): void {
+    const dial: PendingDial = { cancel: () => {} }
+    this.pendingDials.add(dial)
+    dial.cancel = this.limit.reserve({
+      start: (dialer) => this.connect(dial, dialer),
+      // Open connections may have served the requests in the meantime.
+      tryReuse: () =>
+        this.waiters.length <= this.pendingCapacity - this.streamsMax &&
+        this.pendingDials.delete(dial),
+    })
+  }
+
+  private connect(dial: PendingDial, dialer: ServiceDialer): () => void {
     const { address, keepAliveMs } = this.options
-    const timeout = setTimeout(() => {
+    dial.timeout = setTimeout(() => {
       dial.cancel()
       this.onDialled(dial, DIAL_TIMED_OUT)
     }, DIAL_TIMEOUT_MS)
@@ -130,11 +155,7 @@ export class Http2Pool {
       keepAlive: keepAliveMs > 0,
       keepAliveInitialDelay: keepAliveMs,
     }
-    const cancel = this.dialer.dial(address, options, (tcpResult) =>
-      this.onConnected(dial, tcpResult),
-    )
-    const dial: PendingDial = { timeout, cancel }
-    this.pendingDials.add(dial)
+    return dialer.dial(address, options, (tcpResult) => this.onConnected(dial, tcpResult))
   }
 
   /** Handles the result of the TCP dial, and starts the TLS handshake if needed. */
@@ -204,6 +225,7 @@ export class Http2Pool {
     while (this.waiters[0] !== undefined && connection.canAccept(this.waiters[0].creditBytes)) {
       this.waiters.shift()?.callback(connection)
     }
+    if (connection.isIdle) this.limit.wake()
     this.dialIfFull()
   }
 }

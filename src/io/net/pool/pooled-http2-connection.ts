@@ -114,6 +114,10 @@ export class PooledHttp2Connection implements ConnectionOwner {
     return this.settingsTimer !== undefined
   }
 
+  get isIdle(): boolean {
+    return this.connection.streamCount === 0 && !this.isStarting
+  }
+
   /** Whether the connection can accept another request now. */
   get hasCapacity(): boolean {
     if (this.isStarting) return false
@@ -246,7 +250,9 @@ export class PooledHttp2Connection implements ConnectionOwner {
     const nowMs = performance.now()
     const { idleTimeoutMs } = this.options
     this.connection.tick(nowMs)
-    if (this.connection.streamCount > 0 || this.isStarting) this.lastUsedMs = nowMs
+    if (!this.isIdle) this.lastUsedMs = nowMs
     else if (idleTimeoutMs > 0 && nowMs - this.lastUsedMs >= idleTimeoutMs) this.retire()
+    // A cancelled request makes the connection idle without a read.
+    else this.options.onCapacityChange()
   }
 }

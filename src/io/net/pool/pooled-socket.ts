@@ -12,6 +12,8 @@ export interface PooledSocketHandler {
    * queue.
    */
   readonly client?: string
+  /** The key in the connection limit's fair queue, which separates a load balancer's clients. */
+  readonly forwardedClient?: string
   /** Data was received. The buffer is reused after this call returns. */
   onData(chunk: Uint8Array): void
   /** The peer sent FIN. */
@@ -57,10 +59,10 @@ export class PooledSocket implements Flushable {
    */
   isReused = false
   /**
-   * Whether the socket's request is safe to retry. Only used while the dial waits for a handshake
-   * slot.
+   * Which released connections the socket may take over while its dial waits. A request that is not
+   * safe to retry needs one that is `checked` before the first write.
    */
-  isReplayable = true
+  reuse: 'any' | 'checked' | 'none' = 'none'
   idleSinceMs = 0
   /** The socket is not reused after this time. */
   retireAtMs = Number.POSITIVE_INFINITY

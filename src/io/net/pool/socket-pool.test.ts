@@ -323,6 +323,9 @@ test('SocketPool: after the service closes an idle socket early, only non-idempo
   const closed = once(socketOf(early), 'close')
   peers[0]?.end()
   await closed
-  expect(from.acquire(new Noting(), false)).not.toBe(idle)
   expect(from.acquire(new Noting(), true)).toBe(idle)
+  from.release(idle)
+  vi.spyOn(performance, 'now').mockReturnValue(2 * performance.now() - early.idleSinceMs)
+  expect(from.acquire(new Noting(), false)).not.toBe(idle)
+  expect(idle.isUsable).toBe(false)
 })

@@ -4,17 +4,13 @@ import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import { FairQueue } from '#std/fair-queue.ts'
 import type { HostPort } from '#std/host-port.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
+import { ConnectionLimit } from './connection-limit.ts'
 import type { HandshakeQueue } from './handshake-queue.ts'
 import type { Http1AlpnProbe } from './http1-alpn-probe.ts'
 import { PooledSocket } from './pooled-socket.ts'
 import type { PooledSocketHandler } from './pooled-socket.ts'
 import { DIAL_TIMED_OUT, DIAL_TIMEOUT_MS } from '../socket/dial-failure.ts'
-import {
-  type DialCallback,
-  type ServiceDialer,
-  SocketDialer,
-  type SocketOptions,
-} from '../socket/socket-dialer.ts'
+import type { DialCallback, ServiceDialer, SocketOptions } from '../socket/socket-dialer.ts'
 import type { BatchFlusher } from '../loop/batch-flusher.ts'
 import { LoopQuota } from '../loop/loop-quota.ts'
 
@@ -26,6 +22,10 @@ export interface SocketPoolOptions {
   readonly dialTimeoutMs?: number
   /** Returns the TLS settings for each dial. Undefined for a plaintext service. */
   readonly tls: (() => ClientTls) | undefined
+  /** The maximum number of connections, including others that are dialled through `limit`. */
+  readonly connectionsMax?: number | undefined
+  /** Closes one of those other connections. Returns false if none is idle. */
+  readonly closeOtherIdle?: () => boolean
   /** The maximum number of idle sockets. */
   readonly idleSocketsMax: number
   /** Idle sockets are closed after this time. */
@@ -48,9 +48,16 @@ export interface SocketPoolOptions {
   readonly handshakes?: HandshakeQueue | undefined
 }
 
+interface Dial {
+  readonly dialer: ServiceDialer
+  readonly options: SocketOptions
+}
+
 /**
  * A pool of keep-alive connections to one service. Idle connections are reused in LIFO order,
- * because the service is least likely to have closed the most recently used one.
+ * because the service is least likely to have closed the most recently used one. A new
+ * connection replaces an idle one, so there are never more than the peak of requests in flight.
+ * Small devices have few sockets, and a single-threaded server serves only one.
  *
  *     idle    [ a  b  c ]◀──release──   any request takes c
  *     pinned  { 1f… → d }◀──release──   only requests of the client connection 1f… take d
@@ -58,8 +65,9 @@ export interface SocketPoolOptions {
  *                                       10.0.0.1 releases, if that comes sooner
  */
 export class SocketPool {
+  /** Every connection to the service must be dialled through this limit. */
+  readonly limit: ConnectionLimit
   private readonly options: SocketPoolOptions
-  private readonly dialer: ServiceDialer
   private readonly quota = new LoopQuota(LONG_RESPONSE_QUOTA_MS)
   private readonly idleSockets: PooledSocket[] = []
   /**
@@ -88,7 +96,14 @@ export class SocketPool {
 
   constructor(options: SocketPoolOptions) {
     this.options = options
-    this.dialer = options.dialer ?? new SocketDialer()
+    this.limit = new ConnectionLimit({
+      connectionsMax: options.connectionsMax,
+      dialer: options.dialer,
+      // Requests that wait for a handshake have no connection yet, so as many may stay idle.
+      beforeDial: () => this.idleSockets.length > this.waitingSockets.size && this.closeIdle(),
+      closeIdle: () =>
+        this.closeIdle() || options.closeOtherIdle?.() === true || this.closePinned(),
+    })
   }
 
   /** Takes a socket that has been idle for less than `idleMaxMs`, if there is one. */
@@ -150,9 +165,9 @@ export class SocketPool {
     // every connection that other clients release.
     const hasQueuedDials =
       this.waitingSockets.size > 0 && this.waitingSockets.peek(user.client ?? '') !== undefined
-    const idleMaxMs = isReplayable ? Number.POSITIVE_INFINITY : this.safeIdleMs()
-    const pooledSocket = hasQueuedDials ? undefined : this.take(user, idleMaxMs)
-    if (pooledSocket === undefined) return this.dialOrQueue(user, isReplayable)
+    const mustWait = hasQueuedDials || this.limit.hasWaiters
+    const pooledSocket = mustWait ? undefined : this.take(user, this.getIdleMaxMs(isReplayable))
+    if (pooledSocket === undefined) return this.dial(user, isReplayable ? 'any' : 'checked')
     if (!isReplayable) this.checkAliveBeforeWrite(pooledSocket)
     return pooledSocket
   }
@@ -160,17 +175,18 @@ export class SocketPool {
   private checkAliveBeforeWrite(pooledSocket: PooledSocket): void {
     pooledSocket.checkAliveBeforeWrite(() => {
       this.recordIdleClose(pooledSocket)
+      pooledSocket.reuse = 'none'
       this.connect(pooledSocket, this.readOptions(pooledSocket))
     })
   }
 
-  private dialOrQueue(user: PooledSocketHandler, isReplayable: boolean): PooledSocket {
-    const mustQueue = this.options.handshakes?.isFull === true
-    const pooledSocket = this.dial(user)
-    if (!mustQueue) return pooledSocket
-    pooledSocket.isReplayable = isReplayable
-    this.waitingSockets.add(user.client ?? '', pooledSocket)
-    return pooledSocket
+  /** Gives an idle connection to a socket that waits at the limit. Returns false if none suits. */
+  private tryReuse(pooledSocket: PooledSocket): boolean {
+    const { user, reuse } = pooledSocket
+    if (user === undefined || reuse === 'none') return false
+    const idleSocket = this.take(user, this.getIdleMaxMs(reuse === 'any'))
+    if (idleSocket !== undefined) this.handOver(idleSocket, pooledSocket)
+    return idleSocket !== undefined
   }
 
   /**
@@ -181,13 +197,18 @@ export class SocketPool {
     const idleIndex = this.idleSockets.lastIndexOf(releasedSocket)
     if (pooledSocket === undefined || idleIndex < 0 || !releasedSocket.isUsable) return
     this.idleSockets.splice(idleIndex, 1)
-    if (!pooledSocket.isReplayable) this.checkAliveBeforeWrite(pooledSocket)
-    pooledSocket.takeOver(releasedSocket)
+    this.handOver(releasedSocket, pooledSocket)
+  }
+
+  private handOver(idleSocket: PooledSocket, waitingSocket: PooledSocket): void {
+    if (waitingSocket.reuse === 'checked') this.checkAliveBeforeWrite(waitingSocket)
+    waitingSocket.takeOver(idleSocket)
   }
 
   /** Opens a new connection. Writes are queued until it is established. */
-  dial(user: PooledSocketHandler): PooledSocket {
+  dial(user: PooledSocketHandler, reuse: PooledSocket['reuse'] = 'none'): PooledSocket {
     const pooledSocket: PooledSocket = new PooledSocket(user, this.options.flusher, this.quota)
+    pooledSocket.reuse = reuse
     pooledSocket.onIdleClose = () => this.recordIdleClose(pooledSocket)
     this.connect(pooledSocket, this.readOptions(pooledSocket))
     return pooledSocket
@@ -201,10 +222,9 @@ export class SocketPool {
     }
   }
 
-  /**
-   * Returns how long a socket may have been idle and still be reused for a non-retryable request.
-   */
-  private safeIdleMs(): number {
+  /** Returns how long a socket may have been idle and still be reused for a request. */
+  private getIdleMaxMs(isReplayable: boolean): number {
+    if (isReplayable) return Number.POSITIVE_INFINITY
     const hasEstimate = performance.now() < this.earlyCloseExpiresAtMs
     return hasEstimate
       ? Math.min(SAFE_IDLE_MS, this.earlyCloseMs * EARLY_CLOSE_FRACTION)
@@ -250,35 +270,39 @@ export class SocketPool {
   }
 
   private connect(pooledSocket: PooledSocket, onread: OnReadOpts | undefined): void {
-    const { tls, keepAliveMs } = this.options
+    const { tls, keepAliveMs, connectionsMax } = this.options
     this.setMaxAge(pooledSocket)
     const options = {
       allowHalfOpen: true,
       noDelay: true,
       keepAlive: keepAliveMs > 0,
       keepAliveInitialDelay: keepAliveMs,
-      // A TLS socket has its own buffers.
-      ...(onread !== undefined && tls === undefined && { onread }),
+      // A TLS socket has its own buffers. At a limit, sockets change owners, and `onread` cannot.
+      ...(onread !== undefined && tls === undefined && connectionsMax === undefined && { onread }),
     }
-    pooledSocket.dial((done) => this.openWithSlot(pooledSocket, options, done))
+    pooledSocket.dial((done) =>
+      this.limit.reserve({
+        client: connectionsMax === undefined ? '' : pooledSocket.user?.forwardedClient,
+        tryReuse: () => this.tryReuse(pooledSocket),
+        start: (dialer) => this.openWithSlot(pooledSocket, { dialer, options }, done),
+      }),
+    )
   }
 
   /**
    * Dials once a handshake slot is free. The wait does not count towards the dial timeout, because
    * one client's burst would then make the service appear unreachable to all clients.
    */
-  private openWithSlot(
-    pooledSocket: PooledSocket,
-    options: SocketOptions,
-    done: DialCallback,
-  ): () => void {
+  private openWithSlot(pooledSocket: PooledSocket, dial: Dial, done: DialCallback): () => void {
     const { handshakes: handshakeQueue } = this.options
-    if (handshakeQueue === undefined) return this.open(options, done)
+    if (handshakeQueue === undefined) return this.open(dial, done)
     const client = pooledSocket.user?.client ?? ''
+    if (handshakeQueue.isFull && pooledSocket.reuse !== 'none')
+      this.waitingSockets.add(client, pooledSocket)
     let cancel: (() => void) | undefined
     const dequeue = handshakeQueue.add(client, (release) => {
       this.waitingSockets.remove(client, pooledSocket)
-      const cancelDial = this.open(options, (outcome) => {
+      const cancelDial = this.open(dial, (outcome) => {
         if (outcome instanceof Socket) outcome.once('secureConnect', release).once('close', release)
         else release()
         done(outcome)
@@ -296,7 +320,7 @@ export class SocketPool {
   }
 
   /** Dials within the timeout. Returns a function that cancels the dial. */
-  private open(options: SocketOptions, done: DialCallback): () => void {
+  private open({ dialer, options }: Dial, done: DialCallback): () => void {
     const { address, tls, dialTimeoutMs = DIAL_TIMEOUT_MS } = this.options
     const host = address.host === '' ? 'localhost' : address.host
     let tlsSocket: Socket | undefined
@@ -306,7 +330,7 @@ export class SocketPool {
       else tlsSocket.destroy(DIAL_TIMED_OUT)
     }, dialTimeoutMs).unref()
     const stopTimer = (): void => clearTimeout(timer)
-    let cancel = this.dialer.dial({ ...address, host }, options, (outcome) => {
+    let cancel = dialer.dial({ ...address, host }, options, (outcome) => {
       cancel = () => {}
       if (tls === undefined || !(outcome instanceof Socket)) {
         stopTimer()
@@ -340,7 +364,8 @@ export class SocketPool {
     // socket therefore has no maximum age.
     const isUnpinned = pooledSocket.pinnedConnectionId === undefined
     const isExpired = isUnpinned && pooledSocket.retireAtMs <= performance.now()
-    const isPoolFull = isUnpinned && this.idleSockets.length >= this.options.idleSocketsMax
+    const { reuse, idleSocketsMax } = this.options
+    const isPoolFull = isUnpinned && (reuse === 'none' || this.idleSockets.length >= idleSocketsMax)
     if (
       this.isClosed ||
       isPoolFull ||
@@ -363,6 +388,23 @@ export class SocketPool {
     if (pooledSocket.pinnedConnectionId === undefined) this.idleSockets.push(pooledSocket)
     else this.keepPinned(pooledSocket.pinnedConnectionId, pooledSocket)
     this.sweepTimer ??= setInterval(() => this.sweep(), SWEEP_INTERVAL_MS).unref()
+    this.limit.wake()
+  }
+
+  /** Closes the unpinned connection that has been idle longest. Returns false if there is none. */
+  private closeIdle(): boolean {
+    let oldest = this.idleSockets.shift()
+    while (oldest?.isUsable === false) oldest = this.idleSockets.shift()
+    oldest?.destroy()
+    return oldest !== undefined
+  }
+
+  /** Closes the pinned connection that has been idle longest. */
+  private closePinned(): void {
+    for (const [connectionId, { isUsable }] of this.pinnedSockets) {
+      this.unpin(connectionId)
+      if (isUsable) return
+    }
   }
 
   /** Closes the idle sockets. Sockets in use are closed when they are released. */
