@@ -45,6 +45,12 @@ const PUBLIC_KEYS_SCHEMA: Json = {
   properties: { signing: { type: ['string', 'null'] }, admin: { type: ['string', 'null'] } },
 }
 
+/** Larger integers must be quoted, because Helm rounds them when it reads YAML. */
+const SYSCTLS_SCHEMA: Json = {
+  type: 'object',
+  additionalProperties: { type: ['string', 'integer', 'null'], maximum: Number.MAX_SAFE_INTEGER },
+}
+
 const USAGE_NOTES = [
   'Keep your values in a file, and pass it to every `helm upgrade`. An unknown key is an error.',
   'To use `${VARIABLE}` in `config`, define it in `extraEnv` or `envFrom`, and set',
@@ -94,6 +100,7 @@ function buildValuesSchema({ config }: Chart, values: Json): string {
 
 function inferSchema(name: string, value: unknown): Json {
   if (name === 'publicKeys') return PUBLIC_KEYS_SCHEMA
+  if (name === 'sysctls') return SYSCTLS_SCHEMA
   if (value === null) return { type: ['integer', 'null'], minimum: 1 }
   if (name === 'maxUnavailable') return { type: ['integer', 'string'], minimum: 0, pattern: '%$' }
   if (Array.isArray(value)) return { type: 'array' }

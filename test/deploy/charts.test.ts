@@ -38,6 +38,8 @@ test.each([
   ['piko-agent', 'terminationGracePeriodSeconds=69', 'pods would be killed'],
   ['piko', 'config.grace_period=soon', 'grace_period'],
   ['piko', 'replicaCout=3', 'replicaCout'],
+  ['piko', 'sysctls.net.ipv4.tcp_notsent_lowat=1', 'sysctls'],
+  ['piko-agent', 'sysctls.rounded=9007199254740993', 'sysctls'],
   ['piko', 'config.proxy.timeot=3s', 'timeot'],
   ['piko', 'config.proxy.timeout=30', 'timeout'],
   ['piko', 'config.log.level=loud', 'level'],
@@ -150,6 +152,30 @@ test.each(CHARTS)('chart $name applies extraArgs and security contexts', ({ name
   expect(pod.securityContext).toEqual({ runAsNonRoot: true })
   expect(container.securityContext).toEqual({ runAsUser: 7 })
   expect(container.args.slice(-2)).toEqual(['--workers', '2'])
+})
+
+test.each(CHARTS)('chart $name adds sysctls to the default context, as strings', ({ name }) => {
+  const values = 'sysctls: { a.large: 4294967295, b.text: 1 2 3, c.zero: 0, d.unset: null }'
+  const { pod } = render(name, values, '--set', String.raw`sysctls.e\.flag=4194304`)
+  expect(pod.securityContext).toEqual({
+    ...render(name, '{}').pod.securityContext,
+    sysctls: [
+      { name: 'a.large', value: '4294967295' },
+      { name: 'b.text', value: '1 2 3' },
+      { name: 'c.zero', value: '0' },
+      { name: 'e.flag', value: '4194304' },
+    ],
+  })
+})
+
+test.each(CHARTS)('chart $name merges sysctls into podSecurityContext by name', ({ name }) => {
+  const kept = { name: 'kept', value: '1' }
+  const context = { runAsUser: 1_000_680_000, sysctls: [kept, { name: 'replaced', value: '2' }] }
+  const values = JSON.stringify({ podSecurityContext: context, sysctls: { replaced: 3 } })
+  expect(render(name, values).pod.securityContext).toEqual({
+    ...context,
+    sysctls: [kept, { name: 'replaced', value: '3' }],
+  })
 })
 
 test('the proxy and upstream ports get separate Ingresses and HTTPRoutes, and appProtocol can be h2c', () => {

@@ -90,6 +90,8 @@ podLabels: {}
 commonLabels: {}
 # -- Replaces the default pod security context, which runs as user and group 65532. On OpenShift, which assigns its own ids, use `{runAsNonRoot: true}`.
 podSecurityContext: {}
+# -- Sysctls to add to the pod security context, such as `{net.ipv4.tcp_wmem: 4096 16384 1048576}`. Kubernetes allows `tcp_rmem` and `tcp_wmem` by default from 1.32, and `tcp_notsent_lowat` from 1.37.
+sysctls: {}
 # -- Replaces the default container security context: read-only root filesystem, non-root, all capabilities dropped.
 securityContext: {}
 

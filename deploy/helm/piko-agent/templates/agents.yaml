@@ -46,7 +46,7 @@ spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ include "piko-agent.terminationGrace" . }}
       securityContext:
-        {{- include "piko.podSecurity" . | nindent 8 }}
+        {{- include "piko.podSecurityWithSysctls" . | nindent 8 }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets:
         {{- toYaml . | nindent 8 }}

@@ -92,6 +92,29 @@ seccompProfile:
 {{- end -}}
 {{- end -}}
 
+{{/* The pod security context plus `sysctls`. These replace entries of the same name, since Kubernetes rejects duplicates. */}}
+{{- define "piko.podSecurityWithSysctls" -}}
+{{- $sysctls := deepCopy (.Values.sysctls | default dict) -}}
+{{- include "piko.dropNulls" $sysctls -}}
+{{- if $sysctls -}}
+{{- $context := include "piko.podSecurity" . | fromYaml -}}
+{{- $entries := list -}}
+{{- range $context.sysctls -}}
+{{- if not (hasKey $sysctls .name) -}}
+{{- $entries = append $entries . -}}
+{{- end -}}
+{{- end -}}
+{{- range $name, $value := $sysctls -}}
+{{- /* Helm reads YAML numbers as floats, so toString would turn 1048576 into 1.048576e+06. */ -}}
+{{- $text := kindIs "string" $value | ternary $value (toJson $value) -}}
+{{- $entries = append $entries (dict "name" $name "value" $text) -}}
+{{- end -}}
+{{- set $context "sysctls" $entries | toYaml -}}
+{{- else -}}
+{{- include "piko.podSecurity" . -}}
+{{- end -}}
+{{- end -}}
+
 {{- define "piko.containerSecurity" -}}
 {{- with .Values.securityContext -}}
 {{ toYaml . }}
