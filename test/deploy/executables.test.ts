@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { expect, onTestFinished, test } from 'vitest'
 import { get } from './requests.ts'
+import { expectLibcCalls } from '../support/piko/expect-libc-calls.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 const { PIKO_ARTEFACTS: artefacts } = process.env
@@ -15,14 +16,16 @@ skipTestsIf(skipReason)
 
 const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
 
-/** Runs a program until the test ends; resolves with the first line that says so. */
-async function start(command: readonly string[], pattern: RegExp): Promise<RegExpExecArray> {
+/** Runs a program until the test ends; resolves once a line of its stderr matches `pattern`. */
+async function start(command: readonly string[], pattern: RegExp) {
   const [program, ...args] = command as [string, ...string[]]
   const child = spawn(program, args, { stdio: ['ignore', 'ignore', 'pipe'] })
   onTestFinished(() => void child.kill('SIGKILL'))
+  let stderr = ''
+  child.stderr.on('data', (chunk) => (stderr += String(chunk)))
   for await (const line of createInterface({ input: child.stderr })) {
     const match = pattern.exec(line)
-    if (match !== null) return match
+    if (match !== null) return { match, readStderr: () => stderr }
   }
   throw new Error(`${program} ended without a line like ${pattern}`)
 }
@@ -50,14 +53,14 @@ test.each([
     const ports = ['proxy', 'upstream', 'admin', 'cluster.gossip']
     const bound = ports.map((port) => `--${port}.bind-addr=127.0.0.1:0`)
     const line = /"msg":"node started".*"proxy-port":(\d+),"upstream-port":(\d+)/
-    const [, proxy, upstream] = await start(
-      [...piko, 'server', `--workers=${workers}`, ...bound],
-      line,
-    )
+    const node = await start([...piko, 'server', `--workers=${workers}`, ...bound], line)
+    const [, proxy, upstream] = node.match
     const { port } = service.address() as { port: number }
     const url = ['--connect.url', `http://127.0.0.1:${upstream}`]
     const agent = [...piko, 'agent', 'http', 'my-endpoint', String(port), ...url]
-    await start(agent, /"msg":"connected"/)
+    const { readStderr } = await start(agent, /"msg":"connected"/)
     expect(await get(Number(proxy))).toBe('200')
+    // QEMU's user mode truncates TCP_INFO, so an emulated agent cannot tell that a service is near.
+    if (under.length === 0) await expectLibcCalls(port, readStderr())
   },
 )

@@ -1,9 +1,12 @@
+import { spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { expect, onTestFinished, test } from 'vitest'
 import { listen } from '#sdk/index.ts'
 import { docker, ready, startContainer, whyNoEngine } from './containers.ts'
 import { get } from './requests.ts'
+import { expectLibcCalls } from '../support/piko/expect-libc-calls.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 skipTestsIf(whyNoEngine())
@@ -53,6 +56,22 @@ test('image: a node limited to 128 MiB holds 1,000 tunnels', async () => {
 test('image: the health check passes for an agent that listens on no port', () => {
   const name = startContainer('piko-agent', ['piko:latest', 'agent', 'http', 'e', '1'])
   expect(docker('exec', name, 'piko', 'health', '--optional')).toContain('connection refused at')
+})
+
+test('image: an agent limits its socket buffers through libc, without a warning', async () => {
+  const service = createServer((_request, response) => void response.end('hello'))
+  await once(service.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void service.close())
+  const { port } = service.address() as { port: number }
+  const ports = ['--publish', '28000:8000', '--publish', '28001:8001']
+  await ready(startContainer('piko-libc-node', [...ports, 'piko:latest', 'server']))
+  const agent = ['agent', 'http', 'my-endpoint', `127.0.0.1:${port}`]
+  const url = ['--connect.url', 'http://127.0.0.1:28001']
+  const name = startContainer('piko-libc', ['--network', 'host', 'piko:latest', ...agent, ...url])
+  const readStderr = () => spawnSync('docker', ['logs', name], { encoding: 'utf8' }).stderr
+  await expect.poll(readStderr, { timeout: 30_000 }).toContain('"msg":"connected"')
+  expect(await get(28_000)).toBe('200')
+  await expectLibcCalls(port, readStderr())
 })
 
 const QEMU = '/usr/bin/qemu-aarch64-static'
