@@ -14,6 +14,7 @@ import { ResumableStream } from '#core/resume/resumable-stream.ts'
 import { formatHostPort, type HostPort } from '#std/host-port.ts'
 import type { Stream, StreamHandler } from '#core/yamux/session.ts'
 import { ConnectionListener, type ConnectionListenerOptions } from '../connection-listener.ts'
+import { INVALID_SERVICE_HOST_HINT } from '../service/header-rejection-detector.ts'
 import { NetworkDialer, type NetworkResolvers } from './network-dialer.ts'
 import { NetworkGate, type AdmittedConnection, type AllowlistSettings } from './network-gate.ts'
 import type { NetworkService } from './network-service.ts'
@@ -62,6 +63,8 @@ export class NetworkListener extends ConnectionListener {
       }),
       onFailure: (service, failure, stream) =>
         this.logFailure(failure, service.target, toLogFields(service, stream)),
+      onInvalidHost: (service, stream) =>
+        this.warn(INVALID_SERVICE_HOST_HINT, toLogFields(service, stream)),
       onClosed: () => this.notifyIfIdle(),
     })
   }

@@ -59,6 +59,8 @@ export class NetworkService {
   readonly rewrite: HeadRewriter | undefined
   /** When a stream or a status query last referred to this service. */
   lastUsedMs = performance.now()
+  /** False if the service replaces the Host header, or the hint has been logged. */
+  mayReportInvalidHost: boolean
   private readonly options: NetworkServiceOptions
   private readonly tlsOptions: ClientTlsOptions | undefined
   private tls: ClientTls | undefined
@@ -74,6 +76,7 @@ export class NetworkService {
     this.options = options
     this.target = parseTarget(definition.target) as HostPort
     this.targetText = formatHostPort(this.target)
+    this.mayReportInvalidHost = hostHeader === 'preserve'
     this.id = definition.id
     this.caller = `service ${definition.id}`
     this.failureReasons = new FailureReasons(this.target, false)

@@ -14,8 +14,10 @@ import {
   type TrackedConnection,
   AbandonedConnectionReaper,
 } from '#io/net/socket/abandoned-connections.ts'
+import { headerValue } from '#core/http/headers.ts'
 import type { Stream, StreamHandler } from '#core/yamux/session.ts'
 import { logExchange, summarizeExchange } from '../service/exchange-log.ts'
+import { isInvalidHost } from '../service/header-rejection-detector.ts'
 import { HEAD_BYTES_MAX, ServiceExchange } from '../service/service-exchange.ts'
 import type { NetworkGate } from './network-gate.ts'
 import { NetworkService, type NetworkServiceOptions } from './network-service.ts'
@@ -26,6 +28,8 @@ export interface NetworkServicesOptions {
   readonly getServiceOptions: (definition: ServiceDefinition) => NetworkServiceOptions
   /** Called when a request does not get a complete response from its target. */
   readonly onFailure: (service: NetworkService, failure: ServiceFailure, stream: Stream) => void
+  /** Called once for a service that answers 400 to a Host header that is not a valid host name. */
+  readonly onInvalidHost: (service: NetworkService, stream: Stream) => void
   /** Called when a request finishes. */
   readonly onClosed: () => void
 }
@@ -117,7 +121,7 @@ export class NetworkServices {
       onClosed: (closedExchange) => {
         this.exchanges.remove(closedExchange)
         if (closedExchange.response.status !== 0 && closedExchange.reason === undefined)
-          service.recordResult('')
+          this.onResponse(service, closedExchange, stream)
         const summary = summarizeExchange(closedExchange, performance.now() - startedMs)
         logExchange(this.options.accessLog, closedExchange, summary, service)
         this.options.onClosed()
@@ -145,6 +149,14 @@ export class NetworkServices {
     this.upgradedConnections.stop()
     for (const exchange of this.exchanges.toArray()) exchange.abort()
     for (const [key, service] of this.services) this.remove(key, service)
+  }
+
+  private onResponse(service: NetworkService, exchange: ServiceExchange, stream: Stream): void {
+    service.recordResult('')
+    if (exchange.response.status !== 400 || !service.mayReportInvalidHost) return
+    if (!isInvalidHost(headerValue(exchange.request?.headers ?? [], 'host') ?? '')) return
+    service.mayReportInvalidHost = false
+    this.options.onInvalidHost(service, stream)
   }
 
   private async answerQuery(stream: Stream, text: string): Promise<void> {

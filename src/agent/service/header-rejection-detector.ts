@@ -16,10 +16,19 @@ export const INVALID_HOST_HINT =
   'the service rejected a request whose Host header is not a valid host name: set --host-header ' +
   '(host_header in the configuration file) to rewrite, or to a name that the service accepts'
 
+export const INVALID_SERVICE_HOST_HINT =
+  'the service rejected a request whose Host header is not a valid host name: set --host of the ' +
+  'network service to rewrite, or to a name that the service accepts'
+
 export const FORWARDED_FOR_HINT =
   'some services, such as Home Assistant, answer 400 to requests with X-Forwarded-For: add the ' +
   "agent's address to the service's trusted proxies, or try " +
   '--request-headers.remove X-Forwarded-For'
+
+/** With `proxy.confine_host`, the Host header can be an endpoint ID such as `orders_api`. */
+export function isInvalidHost(host: string): boolean {
+  return /[^a-z\d.:[\]-]/i.test(host)
+}
 
 /** Detects a service that rejects requests because of the headers that a proxy sends. */
 export class HeaderRejectionDetector {
@@ -37,9 +46,7 @@ export class HeaderRejectionDetector {
   findHints(status: number, requestHeaders: Readonly<RawHeaders>): string[] | undefined {
     if (this.remainingResponses === 0 && status !== 400) return undefined
     const host = headerValue(requestHeaders, 'host')?.toLowerCase() ?? ''
-    // With `proxy.confine_host`, the host can be an endpoint ID such as `orders_api`.
-    const isInvalidHost = this.preservesHost && /[^a-z\d.:[\]-]/.test(host)
-    if (status === 400 && isInvalidHost) {
+    if (status === 400 && this.preservesHost && isInvalidHost(host)) {
       if (this.hasReportedInvalidHost) return undefined
       this.hasReportedInvalidHost = true
       return [INVALID_HOST_HINT]

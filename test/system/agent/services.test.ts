@@ -5,6 +5,7 @@ import { createServer } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
+import { INVALID_SERVICE_HOST_HINT } from '#agent/service/header-rejection-detector.ts'
 import { dial, listen } from '#sdk/index.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
@@ -395,4 +396,16 @@ test('piko admin service creates, replaces and deletes a service', async () => {
   expect(await said('admin service delete db')).toMatch(/id: db/)
   expect(await said('admin service delete db')).toMatch(/there is no service "db"/)
   expect(await new ApiClient(node).get('listServices')).toEqual({ services: [] })
+})
+
+test('the agent names --host if a network service rejects an invalid host name', async () => {
+  const [node] = await startCluster(1)
+  const { ask, put, online } = clientOf(node)
+  const web = await HttpService.start((_, response) => void response.writeHead(400).end())
+  onTestFinished(async () => web.close())
+  const { log } = await startNetworkAgent(node.addresses.upstream, LOOPBACK)
+  await put('orders_api', web)
+  await online('orders_api')
+  for (let i = 0; i < 2; i++) await ask('orders_api', { headers: { host: 'orders_api' } })
+  expect(log.count(INVALID_SERVICE_HOST_HINT)).toBe(1)
 })
