@@ -32,6 +32,9 @@ import {
   isReachableAtLocalhost,
 } from '#std/host-port.ts'
 import { CLIENT_BUDGET } from '#io/mux/client-budget.ts'
+import type { ConnectionLimit } from '#io/net/pool/connection-limit.ts'
+import { BoundedMap } from '#std/bounded-map.ts'
+import { toServiceKey } from './listener-comparison.ts'
 import { manageMemory } from '#io/mux/manage-memory.ts'
 import type {
   AgentConfig,
@@ -73,6 +76,8 @@ export interface AgentStopOptions extends StopOptions {
   readonly processCount?: number
 }
 
+const LIMIT_GROUPS_MAX = 10_000
+
 export interface AgentOptions {
   /** Index of this process among the agent's processes. 0 is the primary, which binds the port. */
   readonly workerIndex?: number
@@ -110,6 +115,7 @@ export class Agent implements Reloadable<AgentConfig> {
     YoungGenerationGc.enable().collectAfterBursts(),
   )
   private readonly nodeWaitList = new NodeWaitList()
+  private readonly limitGroups = new BoundedMap<string, Set<ConnectionLimit>>(LIMIT_GROUPS_MAX)
   private readonly dialQueue = new DialQueue()
   readonly metrics = new Metrics().withProcessMetrics()
   private readonly requestMetrics = new RequestMetrics(this.metrics, 'piko_agent', ['endpoint'])
@@ -423,6 +429,7 @@ export class Agent implements Reloadable<AgentConfig> {
       healthPath: config.health.path,
       pool: {
         connectionsMax: clientSettings.maxConns || undefined,
+        limitGroup: clientSettings.maxConns > 0 ? this.getLimitGroup(config) : undefined,
         idleSocketsMax: maxIdleConns === -1 ? Number.POSITIVE_INFINITY : maxIdleConns,
         idleTimeoutMs: idleConnTimeoutMs,
         keepAliveMs: keepAliveTimeoutMs,
@@ -448,6 +455,13 @@ export class Agent implements Reloadable<AgentConfig> {
       onConnected: () => handler.onConnected(),
       onRejected: () => handler.onRejected(),
     })
+  }
+
+  /** A reloaded listener shares its connection limit with the one that it replaces. */
+  private getLimitGroup(config: HttpListenerConfig): Set<ConnectionLimit> {
+    const group = this.limitGroups.get(toServiceKey(config)) ?? new Set()
+    this.limitGroups.set(toServiceKey(config), group)
+    return group
   }
 
   private tunnelOptions(

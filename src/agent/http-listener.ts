@@ -74,7 +74,13 @@ export interface HttpListenerOptions {
   readonly healthPath: string
   readonly pool: Pick<
     SocketPoolOptions,
-    'connectionsMax' | 'idleSocketsMax' | 'idleTimeoutMs' | 'keepAliveMs' | 'ageMaxMs' | 'reuse'
+    | 'connectionsMax'
+    | 'limitGroup'
+    | 'idleSocketsMax'
+    | 'idleTimeoutMs'
+    | 'keepAliveMs'
+    | 'ageMaxMs'
+    | 'reuse'
   >
   /** When to use HTTP/2: if the request or service needs it (`auto`), always, or never. */
   readonly http2: 'auto' | 'on' | 'off'
@@ -204,7 +210,7 @@ export class HttpListener implements TunnelGroupHandler {
    */
   async drain(): Promise<void> {
     this.reapAbandonedConnections()
-    // A replacement listener has its own limit, so leave it the service's sockets.
+    // A replacement listener shares the limit, but cannot reuse these connections.
     if (this.options.pool.connectionsMax !== undefined) this.pool.close()
     const tunnelsDrained = this.tunnels.drain()
     if (this.exchanges.size > 0) {
@@ -289,6 +295,7 @@ export class HttpListener implements TunnelGroupHandler {
     let advice = cause === 'timeout' && this.pool.limit.hasWaiters ? WAITING_AT_LIMIT_HINT : ''
     if (isConnectionRefused && this.pool.limit.hasOpenConnection) {
       this.hints.connectionRefusedAtMs = nowMs
+      this.pool.limit.backOff()
       advice = CONNECTION_LIMIT_HINT
     }
     if (!this.loggedFailures.isNew(reason + advice, nowMs)) return

@@ -11,13 +11,12 @@ skipTestsIf(whyNoChromium())
 
 const PAGE = Array.from({ length: 25 }, (_, i) => `<script src="/${i}.js"></script>`).join('')
 const SCRIPT = 'globalThis.loaded = (globalThis.loaded ?? 0) + 1'
-const RESPONSE_DELAY_MS = 10
 
 test('with max_conns, a browser loads a page from a seven-socket device while another client polls', async () => {
   const web = createServer(({ url }, response) => {
     const type = url === '/' ? 'text/html' : 'text/javascript'
     response.writeHead(200, { 'content-type': type, 'cache-control': 'no-store' })
-    setTimeout(() => response.end(url === '/' ? PAGE : SCRIPT), RESPONSE_DELAY_MS)
+    response.end(url === '/' ? PAGE : SCRIPT)
   })
   const device = await startSmallDevice(7, web)
   const { cert, key } = new TestCa().issue()

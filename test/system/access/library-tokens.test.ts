@@ -74,7 +74,7 @@ describe.each(LIBRARY_TOKENS)('$name', (row) => {
     const { nodes, piko, call, statuses } = await start(3, row.tenant)
     await serve(nodes[0], row.tenant)
     const token = await issueToken(key, row, secondsFromNow(-1))
-    for (const claim of ['jti', 'sub']) {
+    for (const claim of ['jti', 'sub'] as const) {
       await expect.poll(async () => statuses(token)).toEqual([200, 200, 200])
       const ends = await openConnections(nodes, token)
       const { stdout } = await piko(`token revoke --${claim} ${row[claim]} --output json`)

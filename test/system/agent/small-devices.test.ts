@@ -6,8 +6,8 @@ import { WebSocket, WebSocketServer } from 'ws'
 import { CHECK_INTERVAL_MS, HealthCheck } from '#io/net/pool/health-check.ts'
 import { ConnectionLimit } from '#io/net/pool/connection-limit.ts'
 import { forward } from '#sdk/index.ts'
-import { send } from '../../support/http/http-client.ts'
-import { ENDPOINT, startAgent } from '../../support/piko/piko.ts'
+import { openRequest, responseTo, send } from '../../support/http/http-client.ts'
+import { agentOfConfig, ENDPOINT, startAgent, startAgentOf } from '../../support/piko/piko.ts'
 import { startNode } from '../../support/piko/sdk.ts'
 import { startSmallDevice } from '../../support/servers/small-device.ts'
 import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
@@ -34,7 +34,7 @@ async function start(flags, { web = createServer(respond), scheme = '' } = {}) {
     onTestFinished(() => socket.terminate())
     return socket.on('error', () => {})
   }
-  return { device, log, status, openWebSocket }
+  return { device, proxy, log, status, openWebSocket }
 }
 
 test.each(['all', 'idempotent', 'none'])(
@@ -85,6 +85,47 @@ test('the agent names max_conns if a service resets a connection while another i
   await openWebSocket()
   expect(await status()).toBe(502)
   await log.entry('service failed', ({ advice }) => advice.includes('max_conns'))
+})
+
+test('a reloaded listener shares its limit with the listener that it replaces', async () => {
+  const web = createServer((request, response) => request.url === '/' && response.end())
+  const device = await startSmallDevice(1, web)
+  const { node } = await startNode()
+  const { upstream, proxy } = node.addresses
+  const toOptions = (timeout) => ({
+    endpointIds: [ENDPOINT],
+    flags: ['--grace-period=1m'],
+    settings: { timeout, http_client: { max_conns: 1 } },
+  })
+  const { agent } = await startAgentOf(upstream, device, toOptions('10m'))
+  await node.log.logged('upstream connected')
+  const held = send(proxy, { path: '/held' })
+  const [, response] = await once(web, 'request')
+  agent.reload(agentOfConfig(upstream, device, toOptions('1s')))
+  await node.log.logged('upstream connected', 2)
+  // Only the new listener times out, and it has the fewest requests in flight.
+  expect((await send(proxy)).status).toBe(504)
+  response.end()
+  expect([(await held).status, (await send(proxy)).status, device.refused]).toEqual([200, 200, 0])
+})
+
+test('a refused connection does not fail the requests that wait for a working one', async () => {
+  const { status, openWebSocket } = await start(['--http-client.max-conns=2', '--timeout=1s'])
+  await openWebSocket()
+  const statuses = await Promise.all(Array.from({ length: 40 }, async () => status()))
+  // The WebSocket keeps the only socket, so a request that waits ends with a 504.
+  expect(new Set(statuses)).toEqual(new Set([502, 504]))
+})
+
+test('at the limit, an expired HTTP/2 connection with an open stream keeps serving', async () => {
+  const web = createH2cServer(({ url }, response) =>
+    url === '/' ? response.end() : response.write('.'),
+  )
+  const flags = [LIMIT, '--http-client.max-conn-age=1ms']
+  const { proxy, status } = await start(flags, { web, scheme: 'h2c://' })
+  const stream = await responseTo(openRequest(proxy, { path: '/camera' }).end())
+  expect([await status(), await status()]).toEqual([200, 200])
+  stream.destroy()
 })
 
 test('a health check that waits for a slot does not fail', async () => {

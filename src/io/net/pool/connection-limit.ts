@@ -1,14 +1,17 @@
 import { Socket } from 'node:net'
 import { FairQueue } from '#std/fair-queue.ts'
+import { SlotSet, type SlotSetMember } from '../loop/slot-set.ts'
 import { type ServiceDialer, SocketDialer } from '../socket/socket-dialer.ts'
 
 export interface ConnectionLimitOptions {
   /** Unlimited by default. */
   readonly connectionsMax?: number | undefined
+  /** The limits that count each other's connections, such as a listener's and its replacement's. */
+  readonly group?: Set<ConnectionLimit> | undefined
   readonly dialer?: ServiceDialer | undefined
   readonly beforeDial?: () => void
-  /** Closes one idle connection, if there is one, to free a slot. */
-  readonly closeIdle?: () => void
+  /** Closes one idle connection to free a slot. Returns false if there is none. */
+  readonly closeIdle?: () => boolean
 }
 
 /** A request for a connection. */
@@ -21,7 +24,9 @@ export interface SlotRequest {
   readonly tryReuse?: (() => boolean) | undefined
 }
 
-interface Slot {
+const BACKOFF_MS = 1_000
+
+interface Slot extends SlotSetMember {
   readonly request: SlotRequest
   socket?: Socket
   cancel?: () => void
@@ -38,7 +43,9 @@ interface Slot {
 export class ConnectionLimit implements ServiceDialer {
   private readonly options: ConnectionLimitOptions
   private readonly dialer: ServiceDialer
-  private readonly slots = new Set<Slot>()
+  /** A limit is a member only while it has connections or waiting requests. */
+  private readonly group: Set<ConnectionLimit>
+  private readonly slots = new SlotSet<Slot>()
   /** Each entry belongs to a request or a probe, so the request limits bound this queue. */
   private readonly queue = new FairQueue<Slot>(Number.POSITIVE_INFINITY)
   /** The request whose turn it is. It has left the queue. */
@@ -47,6 +54,7 @@ export class ConnectionLimit implements ServiceDialer {
 
   constructor(options: ConnectionLimitOptions = {}) {
     this.options = options
+    this.group = options.group ?? new Set()
     this.dialer = options.dialer ?? new SocketDialer()
   }
 
@@ -56,8 +64,7 @@ export class ConnectionLimit implements ServiceDialer {
 
   /** Whether any connection is established, and neither side has closed it. */
   get hasOpenConnection(): boolean {
-    for (const { socket } of this.slots) if (socket?.readable === true) return true
-    return false
+    return this.slots.toArray().some(({ socket }) => socket?.readable === true)
   }
 
   /**
@@ -66,7 +73,8 @@ export class ConnectionLimit implements ServiceDialer {
    */
   reserve(request: SlotRequest): () => void {
     const { client = '' } = request
-    const slot: Slot = { request }
+    const slot: Slot = { request, slot: 0 }
+    this.group.add(this)
     if (this.hasWaiters || this.isFull) this.queue.add(client, slot)
     else this.occupy(slot)
     this.wake()
@@ -82,17 +90,33 @@ export class ConnectionLimit implements ServiceDialer {
     this.reserve({ start: (dialer) => dialer.dial(target, options, done) })
 
   /**
-   * Serves waiting requests. Call it when a connection becomes idle. It acts asynchronously, because
-   * the connection is still closed if extra bytes follow its response.
+   * Keeps a slot unused for a while, after the service has refused a connection beside open ones.
+   * Otherwise every waiting request would dial in that slot, and fail too.
    */
-  wake(): void {
-    if (!this.hasWaiters || this.isServeScheduled) return
-    this.isServeScheduled = true
-    setImmediate(() => this.serveWaiters())
+  backOff(): void {
+    if (this.options.connectionsMax === undefined) return
+    const slot: Slot = { request: { start: () => () => {} }, slot: 0 }
+    this.occupy(slot)
+    setTimeout(() => this.releaseUnlessOpen(slot), BACKOFF_MS).unref()
   }
 
-  private get isFull(): boolean {
-    return this.slots.size >= (this.options.connectionsMax ?? Number.POSITIVE_INFINITY)
+  /**
+   * Serves waiting requests. Call it when a connection becomes idle. It acts asynchronously,
+   * because the connection is still closed if extra bytes follow its response.
+   */
+  wake(): void {
+    if (this.options.connectionsMax === undefined) return
+    for (const limit of this.group) {
+      if (!limit.hasWaiters || limit.isServeScheduled) continue
+      limit.isServeScheduled = true
+      setImmediate(() => limit.serveWaiters())
+    }
+  }
+
+  get isFull(): boolean {
+    let count = 0
+    for (const { slots } of this.group) count += slots.size
+    return count >= (this.options.connectionsMax ?? Number.POSITIVE_INFINITY)
   }
 
   private serveWaiters(): void {
@@ -100,10 +124,14 @@ export class ConnectionLimit implements ServiceDialer {
     while ((this.next ??= this.queue.next()) !== undefined) {
       const slot = this.next
       const isServed = slot.request.tryReuse?.() === true
-      if (!isServed && this.isFull) return this.options.closeIdle?.()
+      if (!isServed && this.isFull) return this.closeIdle()
       this.next = undefined
       if (!isServed) this.occupy(slot)
     }
+  }
+
+  private closeIdle(): void {
+    for (const { options } of this.group) if (options.closeIdle?.() === true) return
   }
 
   private occupy(slot: Slot): void {
@@ -126,7 +154,8 @@ export class ConnectionLimit implements ServiceDialer {
 
   private releaseUnlessOpen(slot: Slot): void {
     if (slot.socket?.destroyed === false) return
-    this.slots.delete(slot)
+    this.slots.remove(slot)
+    if (this.slots.size === 0 && !this.hasWaiters) this.options.group?.delete(this)
     this.wake()
   }
 }

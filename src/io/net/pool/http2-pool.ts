@@ -208,6 +208,7 @@ export class Http2Pool {
       idleTimeoutMs,
       retireAtMs: ageMaxMs === 0 ? Number.POSITIVE_INFINITY : performance.now() + ageMs,
       requiresHttp1: () => this.options.requiresHttp1?.(),
+      isReplaceable: () => !this.limit.isFull,
       flusher: this.flusher,
       budget: this.options.budget,
       onCapacityChange: () => this.serveWaiters(connection),

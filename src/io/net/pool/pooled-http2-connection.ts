@@ -50,6 +50,8 @@ export interface Http2ConnectionOptions {
   readonly idleTimeoutMs: number
   /** When the connection stops accepting requests. In-flight requests still complete. */
   readonly retireAtMs: number
+  /** If false, an expired connection stays in use until it is idle, since no other can open. */
+  readonly isReplaceable: () => boolean
   readonly flusher: BatchFlusher
   readonly budget: ReceiveBudget | undefined
   /** Called when the service rejects a request with HTTP_1_1_REQUIRED. */
@@ -122,8 +124,9 @@ export class PooledHttp2Connection implements ConnectionOwner {
   get hasCapacity(): boolean {
     if (this.isStarting) return false
     // Even with a very short maximum age, serve the requests that waited for this connection.
-    if (this.connection.hasOpenedStream && performance.now() >= this.options.retireAtMs)
-      this.retire()
+    const { retireAtMs, isReplaceable } = this.options
+    const isExpired = this.connection.hasOpenedStream && performance.now() >= retireAtMs
+    if (isExpired && (this.isIdle || isReplaceable())) this.retire()
     return this.connection.canOpenStream
   }
 

@@ -1,7 +1,6 @@
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
-import { setImmediate } from 'node:timers/promises'
 import { createServer as createTlsServer } from 'node:tls'
 import fc from 'fast-check'
 import { expect, onTestFinished, test, vi } from 'vitest'
@@ -105,7 +104,8 @@ test.each([false, true])(
         if (step in OPENERS) {
           peak = Math.max(peak, inFlight.length + 1)
           inFlight.push(send(step, client, String(index)))
-        } else if (step === 'pause') nowMs += await setImmediate(1_300)
+        } else if (step === 'pause')
+          nowMs += await new Promise<number>((resolve) => setImmediate(resolve, 1_300))
         else if (step === 'cancel') inFlight.pop()?.socket.destroy()
         else if (inFlight.length > 0) await finishOne()
       }

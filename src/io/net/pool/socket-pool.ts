@@ -24,6 +24,7 @@ export interface SocketPoolOptions {
   readonly tls: (() => ClientTls) | undefined
   /** The maximum number of connections, including others that are dialled through `limit`. */
   readonly connectionsMax?: number | undefined
+  readonly limitGroup?: Set<ConnectionLimit> | undefined
   /** Closes one of those other connections. Returns false if none is idle. */
   readonly closeOtherIdle?: () => boolean
   /** The maximum number of idle sockets. */
@@ -98,6 +99,7 @@ export class SocketPool {
     this.options = options
     this.limit = new ConnectionLimit({
       connectionsMax: options.connectionsMax,
+      group: options.limitGroup,
       dialer: options.dialer,
       // Requests that wait for a handshake have no connection yet, so as many may stay idle.
       beforeDial: () => this.idleSockets.length > this.waitingSockets.size && this.closeIdle(),
@@ -400,11 +402,12 @@ export class SocketPool {
   }
 
   /** Closes the pinned connection that has been idle longest. */
-  private closePinned(): void {
+  private closePinned(): boolean {
     for (const [connectionId, { isUsable }] of this.pinnedSockets) {
       this.unpin(connectionId)
-      if (isUsable) return
+      if (isUsable) return true
     }
+    return false
   }
 
   /** Closes the idle sockets. Sockets in use are closed when they are released. */
