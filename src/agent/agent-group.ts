@@ -66,7 +66,7 @@ export class AgentGroup implements Reloadable<AgentConfig> {
       },
       repeat: async (call) => this.replay(call),
     }
-    this.primary = new Agent(config, options.logger, { workers })
+    this.primary = new Agent(config, options.logger, { workers, workerCount: options.count })
     this.mergedMetrics = new MergedMetrics(async () => this.collectWorkerMetrics())
     this.primary.metrics.withProcesses(this.mergedMetrics)
     this.supervisor = new WorkerSupervisor(this.logger)

@@ -35,7 +35,7 @@ import { CLIENT_BUDGET } from '#io/mux/client-budget.ts'
 import type { ConnectionLimit } from '#io/net/pool/connection-limit.ts'
 import { BoundedMap } from '#std/bounded-map.ts'
 import { toServiceKey } from './listener-comparison.ts'
-import { manageMemory } from '#io/mux/manage-memory.ts'
+import { manageMemory } from '#io/memory/manage-memory.ts'
 import type {
   AgentConfig,
   HttpListenerConfig,
@@ -79,6 +79,8 @@ export interface AgentStopOptions extends StopOptions {
 const LIMIT_GROUPS_MAX = 10_000
 
 export interface AgentOptions {
+  /** In the primary of a group, the number of processes that divide the memory. */
+  readonly workerCount?: number
   /** Index of this process among the agent's processes. 0 is the primary, which binds the port. */
   readonly workerIndex?: number
   /** Access to the worker processes. The status page uses it to collect their state. */
@@ -149,13 +151,17 @@ export class Agent implements Reloadable<AgentConfig> {
   })
 
   constructor(config: AgentConfig, logger: Logger, options: AgentOptions = {}) {
-    manageMemory(CLIENT_BUDGET, this.muxSharedState.youngGc)
     const { workerIndex = 0, workers } = options
     this.config = config
     this.options = options
     this.isPrimary = workerIndex === 0
     this.logger = logger
     this.metrics.withLog(logger)
+    manageMemory(CLIENT_BUDGET.memory, {
+      gc: this.muxSharedState.youngGc,
+      metrics: this.metrics,
+      workerCount: options.workerCount,
+    })
     this.tls = new ClientTlsFiles(config.connect.tls, 'connect: tls', logger.child('tls'))
     const connectOptions = {
       tls: () => this.tls.current,

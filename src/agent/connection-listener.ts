@@ -108,6 +108,8 @@ export abstract class ConnectionListener implements TunnelGroupHandler {
     stream: Stream,
     { onUnreachable, logFields, ...route }: ConnectionRoute,
   ): TcpConnection | undefined {
+    // The slow connections of one listener must not keep those of the others out.
+    stream.client ||= `listener ${this.options.tunnel.endpointId}`
     if (!CLIENT_BUDGET.admitTransfer(stream.client)) {
       this.warn('limit exceeded', { ...logFields, reason: LOW_MEMORY_REPLY.error })
       stream.reset(LOW_MEMORY_REPLY.error)
@@ -117,6 +119,10 @@ export abstract class ConnectionListener implements TunnelGroupHandler {
     stream.isOpenEnded = true
     const connection = new TcpConnection(stream, {
       ...route,
+      connected: (socket) => {
+        CLIENT_BUDGET.memory.sockets?.limitBoth(socket)
+        route.connected?.(socket)
+      },
       timeoutMs: this.options.timeoutMs,
       onClosed: (closedConnection, failure) => {
         if (failure?.cause === 'service_unreachable') onUnreachable(failure.reason)

@@ -1,11 +1,10 @@
 import { execFileSync, spawn } from 'node:child_process'
-import { totalmem } from 'node:os'
 import { isSea } from 'node:sea'
 import { getHeapStatistics } from 'node:v8'
 import { getInheritedDescriptors } from '#io/net/socket/inherited-sockets.ts'
 import { getNotifyCommand } from '#io/systemd/notify-command.ts'
 import { AGENT_RUNTIME_ENV } from '#io/workers/agent-runtime.ts'
-import { getMemoryLimit } from '#io/workers/memory-limit.ts'
+import { getContainerLimit } from '#io/memory/memory-limit.ts'
 
 const MIB = 1_048_576
 
@@ -77,14 +76,14 @@ export function fitHeapToContainer(): void {
   // Re-executing would lose the IPC channel to the parent process.
   if (execve === undefined || process.connected) return
   const targetMib = computeHeapLimitMib({
-    constrainedBytes: process.constrainedMemory(),
+    constrainedBytes: getContainerLimit(),
     heapLimitBytes: getHeapStatistics().heap_size_limit,
     flags: `${NODE_OPTIONS} ${execArgv.join(' ')}`,
   })
   const args = isSea() ? argv.slice(2) : [...execArgv, ...argv.slice(1)]
   const options = `${NODE_OPTIONS} --max-old-space-size=${targetMib}`.trim()
   let newEnv = targetMib === undefined ? env : { ...env, NODE_OPTIONS: options }
-  const isContainer = process.pid === 1 || getMemoryLimit() < totalmem()
+  const isContainer = process.pid === 1 || getContainerLimit() > 0
   if (isContainer && argv[2] === 'agent') newEnv = withAgentRuntime(newEnv, args)
   if (newEnv === env) return
   if (getInheritedDescriptors().length > 0) replaceMainProcess([execPath, ...args], newEnv)

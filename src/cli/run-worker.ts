@@ -2,7 +2,7 @@ import { isSea } from 'node:sea'
 import { setTimeout as wait } from 'node:timers/promises'
 import { getHeapStatistics } from 'node:v8'
 import type { WorkerProgram } from '#io/workers/worker-process.ts'
-import { getMemoryPerWorker, WORKER_MEMORY_VARIABLE } from '#io/workers/memory-limit.ts'
+import { getContainerLimit, WORKER_COUNT_VARIABLE } from '#io/memory/memory-limit.ts'
 import { ExitCode } from '#io/command/exit-code.ts'
 import { abortOnCrash, RESET_FLUSH_MS } from './forced-exit.ts'
 import { computeWorkerHeapLimitMib } from './heap-limit.ts'
@@ -26,7 +26,7 @@ const WORKERS = {
 export function getWorkerProgram(name: keyof typeof WORKERS, count: number): WorkerProgram {
   const { execPath, execArgv, argv, env } = process
   const heapMib = computeWorkerHeapLimitMib({
-    constrainedBytes: process.constrainedMemory(),
+    constrainedBytes: getContainerLimit(),
     heapLimitBytes: getHeapStatistics().heap_size_limit,
     count,
   })
@@ -39,7 +39,7 @@ export function getWorkerProgram(name: keyof typeof WORKERS, count: number): Wor
       ...env,
       NODE_OPTIONS: `${NODE_OPTIONS}${heapFlag}`.trim(),
       [WORKER_VARIABLE]: name,
-      [WORKER_MEMORY_VARIABLE]: String(getMemoryPerWorker(count)),
+      [WORKER_COUNT_VARIABLE]: String(count),
     },
   }
 }

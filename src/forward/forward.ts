@@ -14,7 +14,7 @@ import type { DialStreamOptions } from '#sdk/dial-stream.ts'
 import { parseTarget } from '#core/protocol/target.ts'
 import { formatHostPort, type HostPort } from '#std/host-port.ts'
 import { CLIENT_BUDGET } from '#io/mux/client-budget.ts'
-import { manageMemory } from '#io/mux/manage-memory.ts'
+import { manageMemory } from '#io/memory/manage-memory.ts'
 import { buildDialPlan } from './dial-plan.ts'
 import { discardIfRevoked, type ForwardLogin, getLoginHint, isLoginGone } from './forward-login.ts'
 import { readProxyRequest } from './proxy-request.ts'
@@ -48,7 +48,7 @@ export class Forward implements Reloadable<ForwardConfig> {
   })
 
   constructor(config: ForwardConfig, logger: Logger, login?: ForwardLogin) {
-    manageMemory(CLIENT_BUDGET, this.youngGc)
+    manageMemory(CLIENT_BUDGET.memory, { gc: this.youngGc })
     this.login = login
     this.config = config
     this.logger = logger

@@ -103,6 +103,7 @@ export class ForwardedPort {
     const closeController = new AbortController()
     this.sockets.add(socket)
     CLIENT_BUDGET.adjustStreamCount(DIAL_COST_STREAMS)
+    CLIENT_BUDGET.memory.sockets?.limitBoth(socket)
     socket.setKeepAlive(true, KEEP_ALIVE_MS)
     socket.on('error', () => socket.destroy())
     socket.once('close', () => {
@@ -121,10 +122,13 @@ export class ForwardedPort {
     let logFields = { ...toLogFields({ ...destination, target }), client: clientAddress }
     let route: Route | undefined
     try {
-      if (!CLIENT_BUDGET.admitTransfer('')) throw new Error('this process is low on memory')
+      // The slow connections of one port must not keep those of the others out.
+      const client = `port ${socket.localPort}`
+      if (!CLIENT_BUDGET.admitTransfer(client)) throw new Error('this process is low on memory')
       route = this.options.route(socket, request)
       logFields = { ...toLogFields(route.plan), client: clientAddress }
       const stream = await this.dialer.dial({ ...route.plan, logger }, closeController.signal)
+      if ('client' in stream) stream.client = client
       request?.onOpened()
       const splice = new SocketSplice(stream, socket, () =>
         logger?.debug('connection closed', logFields),

@@ -91,6 +91,16 @@ export function selectEvictions(
   bytesMax: number,
   nowMs: number,
 ): BufferHolder[] {
+  const excessBytes = holderSet.bufferedBytes - bytesMax * LOW_WATERMARK_FRACTION
+  return selectLargest(holderSet.holders(), excessBytes, nowMs)
+}
+
+/** Selects streams that hold `byteCount` bytes together, in the order of `selectEvictions`. */
+export function selectLargest(
+  holders: Iterable<BufferHolder>,
+  byteCount: number,
+  nowMs: number,
+): BufferHolder[] {
   const evictionScore = ({ bufferedBytes, lastProgressAtMs }: BufferHolder): number =>
     bufferedBytes * Math.max(1, nowMs - lastProgressAtMs)
   /**
@@ -98,7 +108,7 @@ export function selectEvictions(
    * its higher-scoring holders are evicted.
    */
   const candidates: { holder: BufferHolder; clientBytes: number }[] = []
-  for (const clientBuffers of groupByClient(holderSet.holders()).values()) {
+  for (const clientBuffers of groupByClient(holders).values()) {
     let clientBytes = clientBuffers.bufferedBytes
     for (const holder of clientBuffers.holders.sort(
       (a, b) => evictionScore(b) - evictionScore(a),
@@ -111,7 +121,7 @@ export function selectEvictions(
     (a, b) => b.clientBytes - a.clientBytes || evictionScore(b.holder) - evictionScore(a.holder),
   )
   const evictions: BufferHolder[] = []
-  let excessBytes = holderSet.bufferedBytes - bytesMax * LOW_WATERMARK_FRACTION
+  let excessBytes = byteCount
   for (const { holder } of candidates) {
     if (excessBytes <= 0) break
     excessBytes -= holder.bufferedBytes

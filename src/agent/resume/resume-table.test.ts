@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { BufferBudget } from '#io/mux/buffer-budget.ts'
-import { ProcessMemory } from '#io/mux/process-memory.ts'
+import { ProcessMemory } from '#io/memory/process-memory.ts'
 import { CANCEL_BINDING, encodePathRequest } from '#io/mux/resume/path-request.ts'
 import { CoarseTimer } from '#io/net/loop/coarse-timer.ts'
 import { encodeStatus } from '#core/resume/frame.ts'

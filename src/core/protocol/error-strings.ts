@@ -158,3 +158,11 @@ export function readServerError(body: unknown): ServerError | undefined {
     ? { code: code as ServerErrorCode, message }
     : identifyError(error)
 }
+
+/** The `error` of an agent's 503, and the text with which it resets a refused connection. */
+export const AGENT_MEMORY_ERROR = 'the agent is low on memory'
+
+/** Whether a request's failure reason is an agent's refusal for lack of memory. */
+export function isAgentMemoryLow(reason: string | undefined): boolean {
+  return reason?.endsWith(AGENT_MEMORY_ERROR) === true
+}

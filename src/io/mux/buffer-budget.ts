@@ -2,6 +2,7 @@ import { INITIAL_WINDOW_BYTES } from '#core/yamux/frame.ts'
 import { clientNetwork } from '#std/client-network.ts'
 import {
   selectEvictions,
+  selectLargest,
   WINDOW_GROWTH_FRACTION,
   type ReceiveBudget,
   type BufferHolder,
@@ -9,8 +10,8 @@ import {
   groupByClient,
   type MemoryPressure,
 } from '#std/receive-budget.ts'
-import { BUFFER_FRACTION, getMemoryLimit } from '../workers/memory-limit.ts'
-import { ProcessMemory, USAGE_MARKS } from './process-memory.ts'
+import { BUFFER_FRACTION, getMemoryLimit } from '../memory/memory-limit.ts'
+import { ProcessMemory, SAMPLE_INTERVAL_MS, USAGE_MARKS } from '../memory/process-memory.ts'
 
 /** The fractions of the budget at which each step begins. */
 const MARKS = { moderate: 1 / 4, high: 3 / 8, throttle: 1 / 2, refuse: 3 / 4 } as const
@@ -21,14 +22,15 @@ const CLIENT_QUOTA_FRACTION = 1 / 4
 /** Buffers keep at least this fraction of the memory limit, however little memory is left. */
 const LIMIT_FRACTION_MIN = 1 / 32
 
-/** The budget shrinks to that minimum as the usage passes its last mark by this much. */
-const OVERSHOOT_FRACTION_MAX = 0.04
-
 /** How long the set of heavy clients is cached, since computing it visits every stream. */
 export const THROTTLE_CACHE_MS = 100
 
 /** A body up to this size is a small request or response. Full buffers never refuse it. */
 export const SMALL_BODY_BYTES = 64 * 1024
+
+export function isSmallBody(byteCount = Infinity): boolean {
+  return byteCount <= SMALL_BODY_BYTES
+}
 
 /** Roughly how long a new transfer takes to fill its first window. */
 const FIRST_WINDOW_MS = 500
@@ -52,42 +54,30 @@ export const STALLED_MS = 120_000
  */
 export class BufferBudget implements ReceiveBudget, BufferHolderSet {
   readonly memory: ProcessMemory
-  private readonly configuredBytesMax: number
+  private readonly size: number | ((limitBytes: number) => number) | undefined
   /** Not a Set, because requests add and remove members. See SlotSet. */
   private readonly holderSets: BufferHolderSet[] = []
   private usedBytes = 0
-  /** The most that was buffered since memory became short. The allocator keeps that for reuse. */
-  private peakBytes = 0
   private windowGrowthBytes = 0
   private heavy = { clients: new Set<string>(), bufferedBytes: 0, atMs: Number.NEGATIVE_INFINITY }
   /** The first windows of recently admitted transfers. The sum decays over FIRST_WINDOW_MS. */
   private expected = { byteCount: 0, atMs: 0 }
   private stallCheckAtMs = 0
   private isEvictionScheduled = false
+  private memoryCheckTimer: NodeJS.Timeout | undefined
 
-  constructor(
-    bytesMax = Math.floor(getMemoryLimit() * BUFFER_FRACTION),
-    memory = new ProcessMemory(getMemoryLimit()),
-  ) {
-    this.configuredBytesMax = bytesMax
+  /**
+   * `size` is a number of bytes, or derives it from the memory limit, which can change. Without it,
+   * a quarter of the memory paces the streams, and only the measured memory refuses or resets them.
+   */
+  constructor(size?: BufferBudget['size'], memory = new ProcessMemory(getMemoryLimit())) {
+    this.size = size
     this.memory = memory
   }
 
   /** The configured size, or less if the rest of the process has taken the memory. */
   get bytesMax(): number {
-    const { usage, limitBytes } = this.memory
-    const { usedBytes } = this
-    this.peakBytes = usage < USAGE_MARKS.closeIdle ? usedBytes : Math.max(this.peakBytes, usedBytes)
-    const freeFraction = USAGE_MARKS.resetStreams - usage
-    // A buffered byte takes about two bytes of memory, with its copies and garbage.
-    const availableBytes =
-      freeFraction >= 0
-        ? this.peakBytes + (freeFraction * limitBytes) / 2
-        : this.peakBytes * (1 + freeFraction / OVERSHOOT_FRACTION_MAX)
-    return Math.min(
-      this.configuredBytesMax,
-      Math.max(availableBytes, limitBytes * LIMIT_FRACTION_MIN),
-    )
+    return Math.min(this.configuredBytesMax, this.availableBytes)
   }
 
   get bufferedBytes(): number {
@@ -96,7 +86,7 @@ export class BufferBudget implements ReceiveBudget, BufferHolderSet {
 
   /** Whether sockets should read and write in small pieces, which costs CPU but saves memory. */
   get shouldEconomize(): boolean {
-    if (this.memory.hasReached('economize')) return true
+    if (this.memory.hasReached('slowDown')) return true
     return this.usedBytes > 0 && this.usedBytes > this.bytesMax * MARKS.moderate
   }
 
@@ -166,12 +156,23 @@ export class BufferBudget implements ReceiveBudget, BufferHolderSet {
 
   /**
    * Decides whether a request or response may start. A body of unknown length is usually small, so
-   * full buffers do not refuse it.
+   * full buffers do not refuse it. `windowBytes` is how much of it can arrive at once.
    */
-  admitBody(client: string, byteCount: number | undefined): boolean {
-    if (byteCount === undefined) return this.memory.admitsStream('refuseRequests')
-    if (byteCount <= SMALL_BODY_BYTES) return this.memory.admitsSmallRequest()
-    return this.admitTransfer(client, byteCount)
+  admitBody(client: string, byteCount: number | undefined, windowBytes = byteCount): boolean {
+    if (byteCount === undefined) return this.memory.admitsTransfer()
+    if (isSmallBody(byteCount)) return this.memory.admitsSmallRequest()
+    return this.admitTransfer(client, windowBytes)
+  }
+
+  /** Only the response shows that a request is a download. Refusing a GET that late is harmless. */
+  admitResponse(
+    client: string,
+    { method, byteCount }: { readonly method: string; readonly byteCount: number | undefined },
+    windowBytes?: number,
+  ): boolean {
+    return (
+      method !== 'GET' || isSmallBody(byteCount) || this.admitBody(client, byteCount, windowBytes)
+    )
   }
 
   /**
@@ -179,8 +180,7 @@ export class BufferBudget implements ReceiveBudget, BufferHolderSet {
    * connection. Its peer can fill the first window at once, so there must be room for that.
    */
   admitTransfer(client: string, byteCount = Infinity): boolean {
-    const isAdmitted =
-      this.memory.admitsStream('refuseTransfers') && this.expectFirstWindow(client, byteCount)
+    const isAdmitted = this.memory.admitsTransfer() && this.expectFirstWindow(client, byteCount)
     if (!isAdmitted) queueMicrotask(() => this.evictStalled())
     return isAdmitted
   }
@@ -190,12 +190,57 @@ export class BufferBudget implements ReceiveBudget, BufferHolderSet {
       if (holderSet.bufferedBytes > 0) yield* holderSet.holders()
   }
 
+  private get configuredBytesMax(): number {
+    const { size, memory } = this
+    if (size === undefined) return Math.floor(memory.limitBytes * BUFFER_FRACTION)
+    return typeof size === 'number' ? size : size(memory.limitBytes)
+  }
+
+  /** The size that refusals and resets enforce. The SDK measures nothing, so it always has one. */
+  private get hardBytesMax(): number {
+    const isSoft = this.size === undefined && this.memory.runtime !== undefined
+    return isSoft ? Infinity : this.configuredBytesMax
+  }
+
+  /** How much could be buffered before the memory is full. */
+  private get availableBytes(): number {
+    const { usage, limitBytes } = this.memory
+    // A buffered byte takes about two bytes of memory, with its copies and garbage.
+    const freeBytes = ((USAGE_MARKS.reset - usage) * limitBytes) / 2
+    return Math.max(this.usedBytes + freeBytes, limitBytes * LIMIT_FRACTION_MIN)
+  }
+
   /** Returns true if the charge has exceeded the budget. */
   private charge(byteCount: number): boolean {
     this.usedBytes += byteCount
     this.memory.adjustBytes(byteCount)
     if (byteCount <= 0) return false
-    return this.usedBytes > (this.memory.isAmple ? this.configuredBytesMax : this.bytesMax)
+    this.memoryCheckTimer ??= setTimeout(this.checkMemory, SAMPLE_INTERVAL_MS.min).unref()
+    return this.usedBytes > this.hardBytesMax
+  }
+
+  /**
+   * Resets streams while the memory is nearly full. It runs on a timer while anything is buffered,
+   * because a stalled stream's socket fills up without any further charge.
+   */
+  private readonly checkMemory = (): void => {
+    const excessBytes = this.memory.takeExcessBytes()
+    const { socketBytes, limitBytes } = this.memory
+    const heldBytes = this.usedBytes + socketBytes
+    const freedBytes = Math.min(excessBytes, heldBytes - limitBytes * LIMIT_FRACTION_MIN)
+    if (freedBytes > 0) {
+      // The kernel reports only a total, so the streams that wait for a reader share it equally.
+      const holders = [...this.holders()].filter(({ bufferedBytes }) => bufferedBytes > 0)
+      const weighted = holders.map((holder): BufferHolder => ({
+        client: holder.client,
+        lastProgressAtMs: holder.lastProgressAtMs,
+        bufferedBytes: holder.bufferedBytes + socketBytes / holders.length,
+        evict: (limit) => holder.evict(limit),
+      }))
+      for (const holder of selectLargest(weighted, freedBytes, performance.now()))
+        holder.evict('budget')
+    }
+    this.memoryCheckTimer = this.usedBytes > 0 ? this.memoryCheckTimer?.refresh() : undefined
   }
 
   /** Returns false if the window does not fit. Fast readers leave no backlog, so theirs all fit. */
@@ -205,7 +250,8 @@ export class BufferBudget implements ReceiveBudget, BufferHolderSet {
     const nowMs = performance.now()
     const expectedBytes =
       this.expected.byteCount * Math.exp((this.expected.atMs - nowMs) / FIRST_WINDOW_MS)
-    if (usage + expectedBytes / this.bytesMax > MARKS.refuse) return false
+    const neededBytes = usage * this.bytesMax + expectedBytes
+    if (neededBytes > Math.min(this.hardBytesMax * MARKS.refuse, this.availableBytes)) return false
     this.expected = {
       byteCount: expectedBytes + Math.min(byteCount, INITIAL_WINDOW_BYTES),
       atMs: nowMs,
@@ -235,7 +281,7 @@ export class BufferBudget implements ReceiveBudget, BufferHolderSet {
   }
 
   private evictExcess(nowMs: number): void {
-    const { bytesMax } = this
+    const bytesMax = this.hardBytesMax
     if (this.usedBytes <= bytesMax) return
     for (const holder of selectEvictions(this, bytesMax, nowMs)) holder.evict('budget')
   }
@@ -250,6 +296,7 @@ export class BufferBudget implements ReceiveBudget, BufferHolderSet {
         bufferedBytes > 0 && nowMs - lastProgressAtMs >= STALLED_MS,
     )
     for (const holder of stalled)
-      if (this.getUsage(holder.client) > MARKS.throttle) holder.evict('budget')
+      if (this.getUsage(holder.client) > MARKS.throttle || this.memory.hasReached('refuse'))
+        holder.evict('budget')
   }
 }

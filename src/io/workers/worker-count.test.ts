@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
+import * as memoryLimit from '../memory/memory-limit.ts'
 import { loadConfig } from '../config/read/load-config.ts'
 import { section } from '../config/schema/section.ts'
 import {
@@ -53,7 +54,7 @@ test.each([
 })
 
 test('workers: in a small container, "auto" resolves to 1 and an explicit number is unchanged', () => {
-  const memory = vi.spyOn(process, 'constrainedMemory').mockReturnValue(256 * 2 ** 20)
+  const memory = vi.spyOn(memoryLimit, 'getMemoryLimit').mockReturnValue(256 * 2 ** 20)
   onTestFinished(() => memory.mockRestore())
   expect(resolveWorkerCount(settingOf('--workers=auto'))).toBe(1)
   expect(resolveWorkerCount(settingOf('--workers=3'))).toBe(3)

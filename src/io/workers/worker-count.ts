@@ -6,7 +6,7 @@ import {
   type FieldOptions,
   type FieldKind,
 } from '../config/schema/field.ts'
-import { BUFFER_FRACTION, getMemoryLimit } from './memory-limit.ts'
+import { BUFFER_FRACTION, getMemoryLimit } from '../memory/memory-limit.ts'
 
 const WORKER_COUNT_MAX = 256
 

@@ -18,6 +18,7 @@ import { OpenConnections } from '../ingress/access/open-connections.ts'
 import { RuleRateLimiter } from '../ingress/access/rules/rule-rates.ts'
 import { OpenPaths } from '../proxy/routing/open-paths.ts'
 import { ProxyPort } from '../proxy/proxy-port.ts'
+import { displayName } from '../base/tenants/route-key.ts'
 import { RequestTelemetry } from '../proxy/request-telemetry.ts'
 import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
 import { RecordStore } from '../state/records/record-store.ts'
@@ -99,6 +100,10 @@ export abstract class ProcessComponents extends RoutingServices implements NodeS
     endpointMetricsMax: this.config.proxy.endpointMetrics,
     isServed: (routeKey) => this.table.getServingNodes(routeKey).length > 0,
     shares: this.shares,
+    onAgentMemoryLow: ({ routeKey, clientAddress }) =>
+      this.limits.exceededLimits.record('agent_memory', clientAddress, {
+        'endpoint-id': routeKey && displayName(routeKey),
+      }),
   })
   private readonly accessControl = this.buildAccessControl()
   private readonly openPaths = new OpenPaths()

@@ -381,7 +381,7 @@ export class ProxyDispatcher {
       validateHandshake(request) ?? parseRequestedTarget(decision.request, client.clientIp)
     if (requestedTarget !== undefined && 'error' in requestedTarget)
       return exchange.reply(requestedTarget)
-    if (!this.options.memory.admission.admitRequest(decision.request, client.clientIp, true))
+    if (!this.options.memory.admission.admitRequest(decision.request, client, true))
       return exchange.reply(ERROR_REPLIES.lowMemory)
     const targetHeader = requestedTarget && encodeTargetHeader(requestedTarget)
     const route = { ...routes.build(client, decision, undefined), targetHeader }
@@ -476,7 +476,7 @@ export class ProxyDispatcher {
   ): void {
     if (decision.reply !== undefined) return exchange.reply(decision.reply)
     const { routes, accessControl, memory } = this.options
-    if (!memory.admission.admitRequest(decision.request, client.clientIp, upgrade !== undefined))
+    if (!memory.admission.admitRequest(decision.request, client, upgrade !== undefined))
       return exchange.reply(ERROR_REPLIES.lowMemory)
     const route = routes.build(client, decision, upgrade)
     if (decision.request.kind !== 'tcp-port') return exchange.start(route)

@@ -1,6 +1,6 @@
 import { headerValue, requestHeadBytes } from '#core/http/headers.ts'
 import { TENANT_HEADER } from '#core/protocol/piko-headers.ts'
-import type { ProcessMemory } from '#io/mux/process-memory.ts'
+import type { ProcessMemory } from '#io/memory/process-memory.ts'
 import type { ClientRequest, InFlightHandler } from '#io/net/edge/client-request.ts'
 import { Http1Request } from '#io/net/edge/http1-request.ts'
 import type { LocalReply } from '#io/net/http/local-reply.ts'

@@ -1,3 +1,4 @@
+import { isAgentMemoryLow } from '#core/protocol/error-strings.ts'
 import { requestHeadBytes } from '#core/http/headers.ts'
 import type { RouteKey } from '#core/routing-table/route-key.ts'
 import type { AccessLog, AccessLogOptions } from '#io/log/access-log.ts'
@@ -44,6 +45,8 @@ export interface RequestTelemetryOptions {
   /** Whether any node has an upstream for the endpoint. */
   readonly isServed: (routeKey: RouteKey) => boolean
   readonly shares: ShareEndpoints
+  /** Called when an agent has refused a request or connection for lack of memory. */
+  readonly onAgentMemoryLow: (outcome: Outcome) => void
 }
 
 /** Records request metrics, writes the access log, and notifies the watchers. */
@@ -56,6 +59,7 @@ export class RequestTelemetry implements RequestObserver {
   private readonly shares: ShareEndpoints
   private readonly shareMetrics: ShareMetrics
   private readonly accessLog: AccessLog
+  private readonly onAgentMemoryLow: RequestTelemetryOptions['onAgentMemoryLow']
   private readonly watchers: RequestWatcher[] = []
 
   constructor(options: RequestTelemetryOptions) {
@@ -90,6 +94,7 @@ export class RequestTelemetry implements RequestObserver {
     }
     this.endpointMetrics = new EndpointMetrics(metrics, endpointMetricsMax, isServed, shares)
     this.shares = shares
+    this.onAgentMemoryLow = options.onAgentMemoryLow
     this.shareMetrics = new ShareMetrics(metrics)
     this.accessLog = accessLog
   }
@@ -156,6 +161,7 @@ export class RequestTelemetry implements RequestObserver {
     // A connection was counted when it opened.
     if (status !== 101) this.countOutcome(outcome)
     if (cause !== undefined) this.errorCounters.get(cause)?.inc()
+    if (!isShare && isAgentMemoryLow(outcome.reason)) this.onAgentMemoryLow(outcome)
     for (const watcher of this.watchers) {
       if (watcher.isActive) watcher.finished(outcome, usage, nowMs)
     }

@@ -70,13 +70,16 @@ export const CLIENTS = {
     return toOutcome(response.on('error', () => {}).statusCode)
   },
 
-  async webSocket(bed, index) {
-    const request = open(bed, index, { headers: { connection: 'Upgrade', upgrade: 'websocket' } })
+  quietWebSocket: async (bed, index) => CLIENTS.webSocket(bed, index, '/quiet'),
+
+  async webSocket(bed, index, path = '/') {
+    const headers = { connection: 'Upgrade', upgrade: 'websocket' }
+    const request = open(bed, index, { path, headers })
     return new Promise((resolve, reject) => {
       request.on('response', (response) => resolve(toOutcome(response.resume().statusCode)))
       request.on('upgrade', (_, socket, head) => {
         socket.unshift(head)
-        resolve(bed.transfers.receive(socket))
+        resolve(path === '/quiet' ? socket.resume() && 'opened' : bed.transfers.receive(socket))
       })
       request.on('error', reject).end()
     })

@@ -9,15 +9,19 @@ const BURSTS = {
   chunked: { client: 'chunked' },
   http2: { client: 'http2' },
   relay: { client: 'download', hasRelay: true },
-  workers: { client: 'download', workers: 2, nodeMib: 768 },
+  workers: { client: 'download', workers: 4, nodeMib: 1_024 },
   uploads: { client: 'upload' },
   websockets: { client: 'webSocket' },
   forward: { client: 'tcp' },
   uplink: { client: 'download', hasSlowUplink: true, byteCount: 300_000 },
 }
 
+const FAST_START = { count: 1_000, rate: 50, fastBytes: 2 ** 20 }
+
 const SCENARIOS = {
-  ramp: { client: 'download', count: 1_000, rate: 1_000 / 60, finisherCount: Infinity },
+  ramp: { client: 'download', ...FAST_START, byteCount: 4_000_000, finisherCount: Infinity },
+  players: { client: 'download', ...FAST_START },
+  stalls: { client: 'upload', ...FAST_START, stalls: true },
   ...Object.fromEntries(
     [1_000, 5_000].flatMap((count) =>
       Object.entries(BURSTS).map(([name, burst]) => [
@@ -30,9 +34,6 @@ const SCENARIOS = {
   tunnels: { client: 'tunnel', count: 15_000, holdMs: 2_000 },
 }
 
-/** Default socket buffers hold megabytes on loopback, so transfers must be larger to fill them. */
-const DEFAULT_BUFFERS_BYTES = 20_000_000
-
 const NAMESPACE_VARIABLE = 'PIKO_TEST_IN_NAMESPACE'
 
 export const MEMORY: CampaignCommand = {
@@ -40,31 +41,39 @@ export const MEMORY: CampaignCommand = {
   summary: "Checks that slow clients cannot exhaust the memory of the charts' default limits.",
   flags: {
     scenarios: { value: 'names', help: `some of ${Object.keys(SCENARIOS).join(', ')}` },
-    buffers: {
-      value: 'kind',
-      help: 'socket buffers: small (128 KiB) or default',
-      default: 'small',
+    fleet: {
+      value: 'yes|no',
+      help: 'add 1,500 tunnels, 600 quiet WebSockets and a second burst',
+      default: 'no',
     },
+    node: { value: 'path', help: 'the Node binary for Piko', default: process.execPath },
     program: { value: 'path', help: 'the bundle to test', default: 'build/piko.cjs' },
   },
   findMissingPrerequisite: () => whyNoNamespaces() ?? whyNoMemoryGroups(),
   async run(flags) {
-    const hasSmallBuffers = flags.choice('buffers', ['small', 'default'])[0] === 'small'
+    const hasFleet = flags.choice('fleet', ['yes', 'no'])[0] === 'yes'
+    const command = [flags.text('node'), flags.text('program')]
+    // With an older Node or a fleet, Piko only has to survive and recover.
+    const mustServe = !hasFleet && command[0] === process.execPath
     const names = flags.choice('scenarios', Object.keys(SCENARIOS))
-    if (process.env[NAMESPACE_VARIABLE] === undefined) return rerunInNamespace(hasSmallBuffers)
-    console.log(`Node ${process.version}. Memory is the peak in MiB, plus socket buffers.`)
+    if (process.env[NAMESPACE_VARIABLE] === undefined) return rerunInNamespace()
+    console.log('Memory is the peak in MiB, including the socket buffers in parentheses.')
     let hasPassed = true
     for (const name of names) {
-      const scenario = {
-        ...SCENARIOS[name],
-        ...(!hasSmallBuffers && { byteCount: DEFAULT_BUFFERS_BYTES, finisherCount: 10 }),
-      }
-      const result = await runScenario(flags.text('program'), scenario)
-      const failures = findFailures(name, scenario, result)
+      const scenario = { ...SCENARIOS[name], hasFleet }
+      const result = await runScenario(command, scenario)
+      const failures = findFailures({ ...scenario, mustServe }, result)
+      const recovery = `recovered in ${(result.recoveryMs / 1_000).toFixed(1)} s`
       const probes = `${(result.answeredShare * 100).toFixed(1)}% of probes`
       console.log(
         name.padEnd(16),
-        [result.memory.join(', '), JSON.stringify(result.outcomes), probes, ...failures].join('; '),
+        [
+          result.memory.join(', '),
+          JSON.stringify(result.outcomes),
+          probes,
+          recovery,
+          ...failures,
+        ].join('; '),
       )
       hasPassed &&= failures.length === 0
     }
@@ -72,34 +81,31 @@ export const MEMORY: CampaignCommand = {
   },
 }
 
-function findFailures(name, { count }, { outcomes, answeredShare, hasRecovered, deadPrograms }) {
+function findFailures({ client, count, fastBytes, mustServe }, result) {
+  const { outcomes, answeredShare, recoveryMs, deadPrograms, lostFleetCount } = result
   return [
-    ...deadPrograms.map((program) => `the ${program} died`),
+    ...deadPrograms.map((program) => `the ${program} died or exceeded its limit`),
     (outcomes.damaged ?? outcomes.hung) && 'transfers were neither intact nor aborted',
-    name === 'ramp' &&
+    mustServe &&
+      client === 'download' &&
+      fastBytes > 0 &&
       outcomes.intact + (outcomes.cancelled ?? 0) !== count &&
       'downloads were cut or refused',
     count === 1_000 && answeredShare < 0.99 && 'small requests failed',
-    !hasRecovered && 'no recovery after the load',
+    lostFleetCount > 0 && `${lostFleetCount} quiet connections were closed`,
+    recoveryMs === Infinity && 'no recovery after the load',
   ]
     .filter(Boolean)
     .map((failure) => `FAILED: ${failure}`)
 }
 
-/** Small buffers keep thousands of stalled transfers from filling the machine's TCP memory. */
-function rerunInNamespace(hasSmallBuffers) {
-  const limits = ['rmem', 'wmem'].map(
-    (name) => `echo 4096 65536 131072 > /proc/sys/net/ipv4/tcp_${name}`,
-  )
-  const script = ['ip link set lo up mtu 1500', ...(hasSmallBuffers ? limits : []), 'exec "$@"']
+/** The namespace has Ethernet's MTU, and the machine's own sysctls. */
+function rerunInNamespace() {
+  const script = 'ip link set lo up mtu 1500 && exec "$@"'
   const command = [process.execPath, ...process.execArgv, ...process.argv.slice(1)]
-  const { status } = spawnSync(
-    'unshare',
-    ['-n', 'sh', '-c', script.join(' && '), 'sh', ...command],
-    {
-      stdio: 'inherit',
-      env: { ...process.env, [NAMESPACE_VARIABLE]: '1' },
-    },
-  )
+  const { status } = spawnSync('unshare', ['-n', 'sh', '-c', script, 'sh', ...command], {
+    stdio: 'inherit',
+    env: { ...process.env, [NAMESPACE_VARIABLE]: '1' },
+  })
   return status === 0
 }

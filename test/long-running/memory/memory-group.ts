@@ -18,9 +18,13 @@ export class MemoryGroup {
   readonly path: string
   /** The most memory that the kernel could not reclaim, which excludes the program's code. */
   peakMib = 0
+  /** The socket buffers in that peak. */
+  socketMib = 0
+  readonly limitMib: number
   private readonly isV1: boolean
 
   constructor(name, limitMib) {
+    this.limitMib = limitMib
     const own = readFileSync('/proc/self/cgroup', 'utf8')
     const v1Path = /:memory:(.*)/.exec(own)?.[1]
     this.isV1 = v1Path !== undefined
@@ -30,6 +34,8 @@ export class MemoryGroup {
     try {
       const file = this.isV1 ? 'memory.limit_in_bytes' : 'memory.max'
       writeFileSync(join(this.path, file), String(limitMib * MIB))
+      // v1 counts sockets only if they have a limit. This one is too high to restrain them.
+      if (this.isV1) writeFileSync(join(this.path, 'memory.kmem.tcp.limit_in_bytes'), '64G')
     } catch (error) {
       rmdirSync(this.path)
       throw error
@@ -48,7 +54,13 @@ export class MemoryGroup {
   sample() {
     const usedBytes = this.read(this.isV1 ? 'memory.usage_in_bytes' : 'memory.current', /(\d+)/)
     const cacheBytes = this.read('memory.stat', /^(?:cache|file) (\d+)/m)
-    this.peakMib = Math.max(this.peakMib, Math.round((usedBytes - cacheBytes) / MIB))
+    const socketBytes = this.isV1
+      ? this.read('memory.kmem.tcp.usage_in_bytes', /(\d+)/)
+      : this.read('memory.stat', /^sock (\d+)/m)
+    const mib = Math.round((usedBytes - cacheBytes + (this.isV1 ? socketBytes : 0)) / MIB)
+    if (mib <= this.peakMib) return
+    this.peakMib = mib
+    this.socketMib = Math.round(socketBytes / MIB)
   }
 
   /** Waits for the group's processes to exit, since workers outlive their primary briefly. */

@@ -8,8 +8,13 @@ skipTestsIf(whyNoMemoryGroups())
 
 test('an agent in a small container survives more responses than its uplink carries', async () => {
   const load = { client: 'download', count: 1_000, rate: 500, byteCount: 200_000, holdMs: 5_000 }
-  const result = await runScenario(BUNDLE, { ...load, hasSlowUplink: true, agentMib: 96 })
-  expect(result).toMatchObject({ deadPrograms: [], hasRecovered: true })
+  const result = await runScenario([process.execPath, BUNDLE], {
+    ...load,
+    hasSlowUplink: true,
+    agentMib: 96,
+  })
+  expect(result).toMatchObject({ deadPrograms: [] })
+  expect(result.recoveryMs).not.toBe(Infinity)
   expect(result.outcomes.intact).toBeGreaterThan(0)
   expect(result.outcomes.damaged ?? result.outcomes.hung).toBeUndefined()
 })

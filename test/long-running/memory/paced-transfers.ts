@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { createServer as createTcpServer } from 'node:net'
+import { loadLibc } from '#io/memory/libc.ts'
 import { Ticker } from '../ticker.ts'
 
 const BYTES_PER_MS = 16
@@ -10,18 +11,29 @@ const PATTERN = Buffer.from(Array.from({ length: 1024 * 1024 }, (_, i) => i % PE
 
 const getPattern = (offset, length) => PATTERN.subarray(offset % PERIOD, (offset % PERIOD) + length)
 
+const libc = loadLibc()
+
+/**
+ * Sets TCP_NOTSENT_LOWAT and SO_RCVBUF for a client or service, which stands for another machine.
+ * Their buffers would otherwise exhaust `tcp_mem`, and the kernel would then shrink Piko's too.
+ */
+export function boundPeerSocket({ _handle: { fd } }) {
+  libc?.setSocketOption(fd, 6, 25, 64 * 1024)
+  libc?.setSocketOption(fd, 1, 8, 128 * 1024)
+}
+
 /** Sends a known pattern at full speed, and reads and checks it at 16 KB/s. */
 export class PacedTransfers {
   readonly ticker = new Ticker()
-  readonly byteCount: number
+  byteCount = 0
+  /** How much each reader takes at full speed first, which makes Linux grow the socket buffers. */
+  fastBytes = 0
+  /** Whether readers then stop altogether. */
+  stalls = false
   /** Set to let the readers finish at full speed. */
   isHurried = false
   /** How many more readers may then finish. The others cancel, which saves gigabytes. */
   finisherCount = Infinity
-
-  constructor(byteCount) {
-    this.byteCount = byteCount
-  }
 
   send(writable) {
     let offset = 0
@@ -41,17 +53,22 @@ export class PacedTransfers {
   async receive(readable, cancel = () => readable.destroy()) {
     let offset = 0
     let mayFinish
+    const resume = () =>
+      this.stalls && !this.isHurried
+        ? void this.ticker.after(1_000).then(resume)
+        : readable.resume()
     return new Promise((resolve) => {
       readable.on('data', (chunk) => {
         if (!chunk.equals(getPattern(offset, chunk.length))) resolve('damaged')
         offset += chunk.length
+        if (offset < this.fastBytes && !this.isHurried) return
         if (this.isHurried && (mayFinish ??= this.finisherCount-- > 0)) return
         readable.pause()
         if (this.isHurried) {
           resolve('cancelled')
           cancel()
         } else {
-          void this.ticker.after(chunk.length / BYTES_PER_MS).then(() => readable.resume())
+          void this.ticker.after(chunk.length / BYTES_PER_MS).then(resume)
         }
       })
       const onAborted = () => resolve(offset === 0 ? 'refused' : 'cut')
@@ -73,12 +90,17 @@ export class PacedTransfers {
       else this.send(response.setHeader('Content-Length', this.byteCount))
     })
     // Piko does not parse WebSocket frames, so the pattern needs none.
-    http.on('upgrade', (_, socket) => {
+    http.on('upgrade', ({ url }, socket) => {
       socket.write('HTTP/1.1 101 Switching\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n')
-      this.send(socket.resume())
+      socket.on('error', () => {}).resume()
+      if (url !== '/quiet') this.send(socket)
     })
     const tcp = createTcpServer((socket) => this.send(socket.resume()))
-    for (const server of [http, tcp]) await once(server.listen(0, '127.0.0.1', 8_192), 'listening')
+    for (const server of [http, tcp])
+      await once(
+        server.on('connection', boundPeerSocket).listen(0, '127.0.0.1', 8_192),
+        'listening',
+      )
     return { http, tcp }
   }
 }

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict'
 import { CLIENTS, isAnswered } from './clients.ts'
 import { PacedTransfers } from './paced-transfers.ts'
 import { Testbed } from './testbed.ts'
@@ -7,48 +8,79 @@ const FINISH_TIMEOUT_MS = 120_000
 /** How many idle connections or tunnels are dialled at a time. */
 const DIAL_CONCURRENCY = 100
 
+const SAMPLE_INTERVAL_MS = 20
+const RECOVERY_TIMEOUT_MS = 10_000
+const FLEET = { tunnel: 1_500, quietWebSocket: 600 }
+
 /**
  * Starts `count` clients at `rate` per second, keeps them slow for `holdMs`, and then lets them
- * finish. Without a rate, each dial waits for an earlier one. Probes go to another endpoint.
+ * finish. Without a rate, each dial waits for an earlier one. Probes go to another endpoint. With
+ * `hasFleet`, quiet connections stay open throughout, and a burst of another kind follows.
  */
-export async function runScenario(bundle, scenario) {
-  const { byteCount = 2_000_000, holdMs = 10_000, finisherCount = 100 } = scenario
-  const bed = new Testbed(bundle, new PacedTransfers(byteCount))
-  let timer
+export async function runScenario(command, scenario) {
+  const bed = new Testbed(command, new PacedTransfers())
+  const timer = setInterval(
+    () => bed.programs.forEach(({ group }) => group.sample()),
+    SAMPLE_INTERVAL_MS,
+  )
   try {
     await bed.start(scenario)
-    const probes = []
-    timer = setInterval(() => {
-      for (const { group } of bed.programs) group.sample()
-      probes.push(isAnswered(bed, 'other'))
-    }, PROBE_INTERVAL_MS)
-    const clients = await startClients(bed, scenario)
-    await bed.ticker.after(holdMs)
-    bed.sampleSockets()
-    Object.assign(bed.transfers, { isHurried: true, finisherCount })
-    const timeout = bed.ticker.after(FINISH_TIMEOUT_MS).then(() => 'hung')
-    const outcomes = {}
-    for (const client of clients) {
-      const outcome = await Promise.race([client, timeout])
-      outcomes[outcome] = (outcomes[outcome] ?? 0) + 1
+    if (scenario.hasFleet) await startFleet(bed)
+    const result = await runBurst(bed, scenario)
+    if (scenario.hasFleet) {
+      const client = scenario.client === 'upload' ? 'download' : 'upload'
+      const second = await runBurst(bed, { client, count: 1_000, rate: 500, holdMs: 2_000 })
+      result.recoveryMs = Math.max(result.recoveryMs, second.recoveryMs)
     }
-    clearInterval(timer)
-    const answers = await Promise.all(probes)
-    bed.disconnectClients()
-    bed.transfers.finisherCount = Infinity
     return {
-      outcomes,
-      answeredShare: answers.filter(Boolean).length / answers.length,
-      hasRecovered: await waitForDownload(bed),
+      ...result,
+      lostFleetCount: [...bed.fleet].filter(({ destroyed }) => destroyed).length,
       deadPrograms: bed.deadPrograms,
-      memory: bed.programs.map(({ name, group, socketMib }) =>
-        [name, group.peakMib, '+', socketMib].join(' '),
+      memory: bed.programs.map(
+        ({ name, group }) => `${String(name)} ${group.peakMib} (${group.socketMib})`,
       ),
     }
   } finally {
     clearInterval(timer)
     await bed.stop()
   }
+}
+
+async function startFleet(bed) {
+  bed.disconnectClients()
+  for (const [client, count] of Object.entries(FLEET)) {
+    for (const outcome of await startClients(bed, { client, count }))
+      assert.equal(await outcome, 'opened')
+  }
+  bed.keepClients()
+}
+
+async function runBurst(bed, burst) {
+  // Default socket buffers hold megabytes, so transfers must be larger to fill them.
+  const {
+    byteCount = 50_000_000,
+    holdMs = 10_000,
+    finisherCount = 3,
+    fastBytes = 0,
+    stalls,
+  } = burst
+  Object.assign(bed.transfers, { byteCount, fastBytes, stalls, isHurried: false })
+  const probes = []
+  const timer = setInterval(() => probes.push(isAnswered(bed, 'other')), PROBE_INTERVAL_MS)
+  const clients = await startClients(bed, burst)
+  await bed.ticker.after(holdMs)
+  Object.assign(bed.transfers, { isHurried: true, finisherCount })
+  const timeout = bed.ticker.after(FINISH_TIMEOUT_MS).then(() => 'hung')
+  const outcomes = {}
+  for (const client of clients) {
+    const outcome = await Promise.race([client, timeout])
+    outcomes[outcome] = (outcomes[outcome] ?? 0) + 1
+  }
+  clearInterval(timer)
+  const answers = await Promise.all(probes)
+  bed.disconnectClients()
+  const answeredShare = answers.filter(Boolean).length / answers.length
+  return { outcomes, answeredShare, recoveryMs: await measureRecovery(bed) }
 }
 
 async function startClients(bed, { client, count, rate }) {
@@ -63,10 +95,17 @@ async function startClients(bed, { client, count, rate }) {
   return clients
 }
 
-async function waitForDownload(bed) {
-  for (let attempt = 0; attempt < 10; attempt++) {
-    if ((await CLIENTS.download(bed, 0).catch(String)) === 'intact') return true
-    await bed.ticker.after(1_000)
+/** Returns how long it takes until each kind of 1 MB transfer works, or Infinity. */
+async function measureRecovery(bed) {
+  Object.assign(bed.transfers, { byteCount: 1_000_000, finisherCount: Infinity })
+  const clients = ['download', 'upload', 'webSocket', ...(bed.forwardPort ? ['tcp'] : [])]
+  const startMs = performance.now()
+  while (performance.now() - startMs < RECOVERY_TIMEOUT_MS) {
+    const outcomes = await Promise.all(
+      clients.map(async (name) => CLIENTS[name](bed, 0).catch(String)),
+    )
+    if (outcomes.every((outcome) => outcome === 'intact')) return performance.now() - startMs
+    await bed.ticker.after(250)
   }
-  return false
+  return Infinity
 }

@@ -1,4 +1,4 @@
-import { execFileSync, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
@@ -8,6 +8,7 @@ import { createSecureContext } from 'node:tls'
 import { freePorts, reservePort } from '#benchmarks/free-ports.ts'
 import { TestCa } from '../../support/tls/certificates.ts'
 import { isAnswered } from './clients.ts'
+import { boundPeerSocket } from './paced-transfers.ts'
 import { MemoryGroup } from './memory-group.ts'
 
 /** Has the logs of the latest scenario. */
@@ -21,19 +22,22 @@ export class Testbed {
   readonly transfers
   readonly ticker
   readonly programs = []
+  /** Quiet connections that outlast every burst. */
+  fleet = new Set()
   readonly sessions = []
   readonly secureContext
   proxyPort = 0
   upstreamPort = 0
   forwardPort = 0
-  private readonly bundle
+  private readonly command
   private readonly directory = mkdtempSync(join(tmpdir(), 'piko-memory-'))
   private readonly ca = new TestCa('Test CA', this.directory)
   private readonly sockets = new Set()
   private readonly servers = []
 
-  constructor(bundle, transfers) {
-    this.bundle = bundle
+  /** `command` is the Node binary and the bundle. */
+  constructor(command, transfers) {
+    this.command = command
     this.transfers = transfers
     this.ticker = transfers.ticker
     this.secureContext = createSecureContext({ ca: this.ca.pem, ecdhCurve: 'X25519' })
@@ -67,37 +71,35 @@ export class Testbed {
     }
   }
 
+  /** cgroup v1 kills no program for its sockets, so one above its limit counts as dead too. */
   get deadPrograms() {
     return this.programs
       .filter(
-        ({ child, group }) => (child.exitCode ?? child.signalCode) !== null || group.killCount,
+        ({ child, group }) =>
+          (child.exitCode ?? child.signalCode) !== null ||
+          group.killCount ||
+          group.peakMib > group.limitMib,
       )
       .map(({ name }) => name)
   }
 
-  /** Records each program's socket buffers, which only cgroup v2 charges to its limit. */
-  sampleSockets() {
-    const lines = execFileSync('ss', ['-tmpnHO'], { encoding: 'utf8', maxBuffer: 2 ** 28 })
-    for (const program of this.programs) {
-      const pattern = `pid=${program.child.pid},.*skmem:\\(r(\\d+),.*,f(\\d+),w(\\d+)`
-      const sizes = [...lines.matchAll(new RegExp(pattern, 'g'))].flatMap((match) => match.slice(1))
-      program.socketMib = Math.round(sizes.reduce((sum, size) => sum + Number(size), 0) / 2 ** 20)
-    }
-  }
-
   /** Destroys the socket when the test ends. */
   track(socket) {
-    this.sockets.add(socket)
+    this.sockets.add(socket.once('connect', () => boundPeerSocket(socket)))
     return socket.on('error', () => {}).on('close', () => this.sockets.delete(socket))
   }
 
+  keepClients() {
+    this.fleet = new Set(this.sockets)
+  }
+
   disconnectClients() {
-    for (const socket of this.sockets) socket.destroy()
+    for (const socket of this.sockets) if (!this.fleet.has(socket)) socket.destroy()
   }
 
   async stop() {
     for (const { child } of this.programs) child.kill('SIGKILL')
-    this.disconnectClients()
+    for (const socket of this.sockets) socket.destroy()
     for (const server of this.servers) server.close().closeAllConnections?.()
     for (const { group } of this.programs) await group.remove(this.ticker)
     this.ticker.stop()
@@ -126,7 +128,7 @@ export class Testbed {
 
   private run(name, limitMib, args) {
     const group = new MemoryGroup(name, limitMib)
-    const [shell, ...rest] = [...group.launcher, process.execPath, this.bundle, ...args]
+    const [shell, ...rest] = [...group.launcher, ...this.command, ...args]
     const env = { PATH: process.env['PATH'], HOME: this.directory }
     mkdirSync(LOG_DIRECTORY, { recursive: true })
     const log = openSync(join(LOG_DIRECTORY, `${name}.log`), 'w')

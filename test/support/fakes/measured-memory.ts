@@ -1,18 +1,21 @@
 import { onTestFinished, vi } from 'vitest'
-import { ProcessMemory } from '#io/mux/process-memory.ts'
+import { ProcessMemory } from '#io/memory/process-memory.ts'
 
 export const LIMIT_BYTES = 512 * 2 ** 20
 
-/** A process on a fake clock, with traffic's charges and a measured usage that the test sets. */
+/** A process on a fake clock, whose measurements the test sets as fractions of its limit. */
 export function createMeasuredMemory() {
-  vi.useFakeTimers({ toFake: ['performance'] })
+  vi.useFakeTimers({ toFake: ['performance', 'setTimeout', 'clearTimeout'] })
   onTestFinished(() => void vi.useRealTimers())
-  let measuredBytes = 0
-  const memory = new ProcessMemory(LIMIT_BYTES, () => measuredBytes)
-  memory.adjustBytes(LIMIT_BYTES / 4)
-  const setUsage = (fraction) => {
-    measuredBytes = fraction * LIMIT_BYTES
-    vi.advanceTimersByTime(20)
+  const sample = { limitBytes: LIMIT_BYTES, privateBytes: 0, socketBytes: 0, heapUsage: 0 }
+  const reclaim = vi.fn(() => true)
+  const memory = new ProcessMemory(LIMIT_BYTES)
+  memory.runtime = { measure: () => ({ ...sample }), reclaim }
+  const setUsage = (fraction, socketFraction = 0) => {
+    sample.privateBytes = fraction * LIMIT_BYTES
+    sample.socketBytes = socketFraction * LIMIT_BYTES
+    vi.advanceTimersByTime(1_000)
+    return memory.usage
   }
-  return { memory, setUsage }
+  return { memory, sample, reclaim, setUsage }
 }

@@ -30,6 +30,7 @@ test('every limit in the metrics is either a setting or a known fixed limit', ()
     'memory',
     'overload',
     'agent_overload',
+    'agent_memory',
     'open_files',
     'flood',
     'bad_tokens',

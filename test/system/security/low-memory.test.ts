@@ -1,9 +1,15 @@
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { SMALL_BODY_BYTES } from '#io/mux/buffer-budget.ts'
 import { CLIENT_BUDGET } from '#io/mux/client-budget.ts'
 import { openRequest, responseTo, send } from '../../support/http/http-client.ts'
-import { pikoWithHttpService } from '../../support/piko/piko.ts'
-import { runPiko } from '../../support/piko/run-piko.ts'
+import {
+  dialPort,
+  pikoWithHttpService,
+  startServer,
+  startTcpAgent,
+} from '../../support/piko/piko.ts'
+import { startForward } from '../../support/piko/tcp.ts'
+import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 
 const BODY = Buffer.alloc(32 * 2 ** 20)
 
@@ -28,20 +34,38 @@ async function expectOnlySmallRequests({ proxy }, error) {
   expect((await send(proxy, { method: 'POST', path: `/${SMALL_BODY_BYTES + 1}` })).status).toBe(200)
 }
 
-test('an agent with full buffers refuses transfers, serves small requests, and recovers', async () => {
+test('an agent that is low on memory refuses transfers, serves small requests, and recovers', async () => {
   const { addresses, log } = await startSized()
-  const bufferedBytes = Math.floor(CLIENT_BUDGET.bytesMax / 5)
-  const holder = { bufferedBytes, lastProgressAtMs: performance.now(), evict() {} }
-  const releases = ['a', 'b', 'c', 'd'].map((client) =>
-    CLIENT_BUDGET.reserve({ ...holder, client }),
+  const admits = vi.spyOn(CLIENT_BUDGET.memory, 'admitsTransfer').mockReturnValue(false)
+  await expectOnlySmallRequests(addresses, 'the agent is low on memory').finally(() =>
+    admits.mockRestore(),
   )
-  const release = () => releases.forEach((releaseOne) => releaseOne())
-  await expectOnlySmallRequests(addresses, 'the agent is low on memory').finally(release)
+  const status = async () => (await runPiko(`status ${atNode({ addresses })}`)).stdout
+  await expect.poll(status).toContain('an agent that is low on memory')
   await log.entry('request', (fields) =>
     JSON.stringify(fields).includes('the agent is low on memory'),
   )
   expect((await send(addresses.proxy, { path: '/1000000' })).status).toBe(200)
 })
+
+test.each([true, false])(
+  'a node reports a TCP connection that its agent refused (resumable: %s)',
+  async (resumes) => {
+    const { addresses, log } = await startServer()
+    await startTcpAgent(addresses.upstream, addresses.admin, {
+      flags: [`--stream.resume=${resumes}`],
+    })
+    await log.logged('upstream connected')
+    const admit = vi.spyOn(CLIENT_BUDGET, 'admitTransfer')
+    onTestFinished(() => admit.mockRestore())
+    // The forward shares this process's budget, and names its port.
+    admit.mockImplementation((client) => client.startsWith('port '))
+    await dialPort((await startForward(addresses.proxy)).address)
+    await log.entry('limit exceeded', ({ limit }) => limit === 'agent_memory')
+    // An unnamed client would be judged by the whole budget.
+    expect(admit).not.toHaveBeenCalledWith('')
+  },
+)
 
 test('a node with full buffers refuses a download, and says why', async () => {
   const { addresses, log } = await startSized(['--limits.max-buffered-bytes=1MiB'])

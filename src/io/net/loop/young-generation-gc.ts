@@ -69,8 +69,11 @@ export class YoungGenerationGc {
     }, intervalBytes)
   }
 
-  /** Runs a full GC. */
-  readonly collectAll = (): void => this.collect?.()
+  /** Runs a full GC. V8 frees buffers in the background, and the next GC waits for that. */
+  collectAll(): void {
+    this.collect?.()
+    this.collect?.({ type: 'minor' })
+  }
 
   /** Shrinks the heap after each burst of traffic, which returns memory to a small device. */
   collectAfterBursts(): this {

@@ -3,6 +3,7 @@ import type { OnReadOpts } from 'node:net'
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import { FairQueue } from '#std/fair-queue.ts'
 import type { HostPort } from '#std/host-port.ts'
+import type { ProcessMemory } from '../../memory/process-memory.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
 import { ConnectionLimit } from './connection-limit.ts'
 import type { HandshakeQueue } from './handshake-queue.ts'
@@ -38,8 +39,11 @@ export interface SocketPoolOptions {
   /** The interval of TCP keep-alive probes. 0 disables them. */
   readonly keepAliveMs: number
   readonly flusher: BatchFlusher
-  /** If it says so, reads are smaller, because the last read of a slow response stays in memory. */
-  readonly budget?: { readonly shouldEconomize: boolean }
+  readonly budget?: {
+    /** If true, reads are smaller, because the last read of a slow response stays in memory. */
+    readonly shouldEconomize: boolean
+    readonly memory: Pick<ProcessMemory, 'sockets'>
+  }
   /**
    * The cached result of probing the service for HTTP/1.1 support. While the cache says that
    * HTTP/1.1 is supported, each TLS handshake rechecks this with ALPN.
@@ -257,6 +261,7 @@ export class SocketPool {
     const pooledSocket: PooledSocket = new PooledSocket(undefined, this.options.flusher, this.quota)
     pooledSocket.onIdleClose = () => this.recordIdleClose(pooledSocket)
     this.setMaxAge(pooledSocket)
+    this.options.budget?.memory.sockets?.limitBoth(socket)
     pooledSocket.connect(socket)
     this.release(pooledSocket)
   }
@@ -334,6 +339,7 @@ export class SocketPool {
     const stopTimer = (): void => clearTimeout(timer)
     let cancel = dialer.dial({ ...address, host }, options, (outcome) => {
       cancel = () => {}
+      if (outcome instanceof Socket) this.options.budget?.memory.sockets?.limitBoth(outcome)
       if (tls === undefined || !(outcome instanceof Socket)) {
         stopTimer()
         return done(outcome)

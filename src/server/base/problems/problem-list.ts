@@ -25,7 +25,8 @@ export const PROBLEM_CODES = {
     'reserved for accounts.',
   'config-not-reloaded': 'A changed configuration, key or certificate file has not been applied.',
   'memory-low':
-    'In the last minute, the node closed idle connections or refused work for lack of memory.',
+    'In the last minute, the node closed idle connections for lack of memory, or the node or an ' +
+    'agent refused work for that reason.',
   overloaded:
     'In the last minute, clients gave up or were refused because the node or one of its agents ' +
     'could not keep up.',

@@ -31,6 +31,12 @@ export function watchCapacity(events: EventBus, localNodeId: string): () => Prob
         "raise the node's memory limit or add nodes; if you have set limits.max_buffered_bytes, " +
         'raise that too',
     }),
+    watch('agent_memory', 0, {
+      code: 'memory-low',
+      subject: 'agent',
+      text: `${node} uses an agent that is low on memory, and refuses new work.`,
+      remedy: "search the node's log for agent_memory, and give that endpoint's agents more memory",
+    }),
     watch('overload', OVERLOAD_MS_MIN, {
       code: 'overloaded',
       subject: 'node',

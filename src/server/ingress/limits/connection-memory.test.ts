@@ -5,7 +5,6 @@ import { ConnectionMemory, IDLE_MS_MIN } from './connection-memory.ts'
 
 test('ConnectionMemory: closes idle connections, unauthenticated first, and then refuses new ones', () => {
   const { memory, setUsage } = createMeasuredMemory()
-  memory.adjustCount('connection', 1_000)
   const connections = new ConnectionMemory(memory, () => {})
   const sockets = {}
   const open = (name, isExempt = false) => {
@@ -19,6 +18,7 @@ test('ConnectionMemory: closes idle connections, unauthenticated first, and then
   vi.advanceTimersByTime(IDLE_MS_MIN)
   expect(open('with room')).toEqual([])
 
+  memory.adjustCount('connection', 1_000)
   setUsage(0.9)
   expect(open('first')).toEqual(['silent 1', 'silent 2'])
   expect(open('second')).toEqual(['pooled', 'silent 1', 'silent 2'])

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
-import type { ProcessMemory } from '#io/mux/process-memory.ts'
+import type { ProcessMemory } from '#io/memory/process-memory.ts'
 import { peerAddress } from '#io/net/socket/peer-address.ts'
 import { getUnderlyingSocket } from '#io/net/socket/underlying-socket.ts'
 

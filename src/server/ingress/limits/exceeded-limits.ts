@@ -33,6 +33,7 @@ export const LIMITS = [
   'cluster.gossip.max_stranger_packets',
   'limits.max_buffered_bytes',
   'memory',
+  'agent_memory',
   'overload',
   'agent_overload',
   'open_files',

@@ -8,7 +8,7 @@ import type { GossipPortLimits } from '../../cluster/membership/gossip-port.ts'
 import { OverloadControl } from '#io/net/limits/overload-control.ts'
 import type { YoungGenerationGc } from '#io/net/loop/young-generation-gc.ts'
 import type { YamuxError } from '#core/yamux/errors.ts'
-import { manageMemory } from '#io/mux/manage-memory.ts'
+import { manageMemory } from '#io/memory/manage-memory.ts'
 import { ConnectionMemory } from './connection-memory.ts'
 import { ExceededLimits, type Limit, type LimitExceededCallback } from './exceeded-limits.ts'
 import { createPortGuard } from './port-guard.ts'
@@ -70,7 +70,7 @@ export class NodeLimits {
   readonly budget: BufferBudget
   readonly overload = new OverloadControl((address) => this.recordExceeded('overload', address))
   private readonly config: LimitSettings
-  private readonly exceededLimits: ExceededLimits
+  readonly exceededLimits: ExceededLimits
   private readonly connectionMemory: ConnectionMemory
   private readonly youngGc: YoungGenerationGc
   /**
@@ -87,8 +87,10 @@ export class NodeLimits {
     this.youngGc = youngGc
     this.overload.isSheddingEnabled = config.limits.loadShedding
     this.exceededLimits = new ExceededLimits(metrics, logger, onLimitExceeded)
-    this.budget = new BufferBudget(resolveBufferedBytesMax(config.limits.maxBufferedBytes))
-    manageMemory(this.budget, youngGc)
+    this.budget = new BufferBudget((limitBytes) =>
+      resolveBufferedBytesMax(config.limits.maxBufferedBytes, limitBytes),
+    )
+    manageMemory(this.budget.memory, { gc: youngGc, metrics })
     this.connectionMemory = new ConnectionMemory(this.budget.memory, (address) =>
       this.exceededLimits.record('memory', address),
     )

@@ -1,7 +1,7 @@
 import type { Field } from '#io/config/schema/field.ts'
 import { bytes, flag } from '#io/config/schema/number-fields.ts'
 import { section } from '#io/config/schema/section.ts'
-import { BUFFER_FRACTION, getMemoryLimit } from '#io/workers/memory-limit.ts'
+import { BUFFER_FRACTION, getMemoryLimit } from '#io/memory/memory-limit.ts'
 
 const MIB = 1_048_576
 

@@ -50,6 +50,7 @@ export class HttpExchange
   private readonly framing: EdgeRequest['body']
   private readonly method: string
   private readonly options: HttpExchangeOptions
+  private readonly socket: ClientRequest['socket']
   private readonly response: ClientResponse
   private readonly reader: ResponseReader
   readonly attempts: Attempts
@@ -68,11 +69,12 @@ export class HttpExchange
   private isAbortPending = false
 
   constructor(
-    { body, response }: Pick<ClientRequest, 'body' | 'response'>,
+    { body, response, socket }: Pick<ClientRequest, 'body' | 'response' | 'socket'>,
     attemptsOptions: AttemptsOptions,
     options: HttpExchangeOptions,
   ) {
     this.body = body
+    this.socket = socket
     this.options = options
     const { sharedState, request } = attemptsOptions
     const { isUpgrade } = options
@@ -227,7 +229,12 @@ export class HttpExchange
 
   checkResponse(framing: BodyFraming): LocalReply | undefined {
     const client = this.attempts.stream?.client ?? ''
-    const isAdmitted = this.options.admission.admitResponse(this.method, framing, client)
+    const isAdmitted = this.options.admission.admitResponse(
+      this.method,
+      framing,
+      client,
+      this.socket,
+    )
     return isAdmitted ? undefined : ERROR_REPLIES.lowMemory
   }
 

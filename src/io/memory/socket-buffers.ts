@@ -1,0 +1,71 @@
+import type { Socket } from 'node:net'
+import type { Libc } from './libc.ts'
+
+// From Linux's socket(7) and tcp(7).
+const SOL_SOCKET = 1
+const SO_RCVBUF = 8
+const IPPROTO_TCP = 6
+const TCP_INFO = 11
+const TCP_NOTSENT_LOWAT = 25
+/** The index of `tcpi_min_rtt`, in microseconds, among the 32-bit words of `struct tcp_info`. */
+const RTT_INDEX = 37
+
+/** Small buffers cost more CPU time, so a few sockets share this fraction of the memory. */
+const SHARED_FRACTION = 1 / 128
+const UNSENT_BYTES = { min: 32 * 1024, max: 1024 * 1024 }
+/** The kernel caps this size at `rmem_max`, and then doubles it to allow for its own overhead. */
+const RECEIVE_BYTES = { min: 48 * 1024, max: 512 * 1024 }
+/** Up to this round-trip time, even the smallest receive buffer carries 500 Mbit/s. */
+const NEARBY_RTT_US_MAX = 1_000
+
+/** A socket keeps its first limits, because shrinking an advertised window drops packets. */
+const LIMITED = Symbol('limited')
+type LimitedSocket = Socket & { [LIMITED]?: 'unsent' | 'both' }
+
+/**
+ * Bounds the kernel's buffers for a TCP or TLS socket. Linux grows them to megabytes for a fast
+ * transfer, and they stay full once the reader slows down. Tunnels have their flight limit instead.
+ */
+export class SocketBuffers {
+  private readonly libc: Libc
+  private readonly memory: { readonly limitBytes: number; readonly peerCount: number }
+  private readonly tcpInfo = new Uint32Array(RTT_INDEX + 1)
+
+  constructor(libc: Libc, memory: SocketBuffers['memory']) {
+    this.memory = memory
+    this.libc = libc
+  }
+
+  /** Limits unsent data. Data in flight does not count, so a distant peer keeps its throughput. */
+  limitUnsent(socket: LimitedSocket): void {
+    if (socket[LIMITED] !== undefined) return
+    socket[LIMITED] = 'unsent'
+    const byteCount = this.getSize(UNSENT_BYTES)
+    this.libc.setSocketOption(getDescriptor(socket), IPPROTO_TCP, TCP_NOTSENT_LOWAT, byteCount)
+  }
+
+  /**
+   * Also limits the receive buffer if the peer is nearby, since it gets one buffer per round trip.
+   * The kernel's RTT tells, whereas the connect time would include a busy event loop's delay.
+   */
+  limitBoth(socket: LimitedSocket): void {
+    if (socket[LIMITED] === 'both') return
+    this.limitUnsent(socket)
+    socket[LIMITED] = 'both'
+    const { libc, tcpInfo } = this
+    const fd = getDescriptor(socket)
+    if (!libc.getSocketOption(fd, IPPROTO_TCP, TCP_INFO, tcpInfo)) return
+    // Kernels before 4.6 leave the field at 0.
+    if ((tcpInfo[RTT_INDEX] || Infinity) <= NEARBY_RTT_US_MAX)
+      libc.setSocketOption(fd, SOL_SOCKET, SO_RCVBUF, this.getSize(RECEIVE_BYTES))
+  }
+
+  private getSize({ min, max }: { readonly min: number; readonly max: number }): number {
+    const { limitBytes, peerCount } = this.memory
+    return Math.max(min, Math.min(max, (limitBytes * SHARED_FRACTION) / peerCount))
+  }
+}
+
+function getDescriptor(socket: Socket & { readonly _handle?: { fd?: number } | null }): number {
+  return socket._handle?.fd ?? -1
+}
