@@ -112,3 +112,14 @@ test('BufferBudget: resets as many stalled streams as their sockets require, wit
   setUsage(0.41, 0.5)
   expect(evicted).toEqual(['b'])
 })
+
+test('ProcessMemory: asks for no further resets until a GC has shown what the last ones freed', () => {
+  const { memory, reclaim, setUsage } = createMeasuredMemory()
+  reclaim.mockImplementation(() => Boolean(vi.advanceTimersByTime(100)))
+  memory.adjustBytes(LIMIT_BYTES / 4)
+  setUsage(0.91)
+  memory.adjustBytes(-memory.takeExcessBytes())
+  expect(memory.takeExcessBytes()).toBe(0)
+  vi.advanceTimersByTime(100)
+  expect(memory.takeExcessBytes()).toBeGreaterThan(0)
+})

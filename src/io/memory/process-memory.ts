@@ -28,8 +28,8 @@ const RESERVED_FRACTION = 1 / 64
 export const SAMPLE_INTERVAL_MS = { min: 20, max: 1_000 } as const
 const FILL_BYTES_PER_MS_MAX = 2 * KIB * KIB
 
-/** The pause after a full GC, as a multiple of its duration. */
-const RECLAIM_PAUSE_FACTOR = 4
+/** The pause after a full GC, as a multiple of its duration. It is short before a reset. */
+const RECLAIM_PAUSE_FACTOR = { usual: 4, urgent: 1 } as const
 /** A process that refuses work collects this often, even if it has seen no sign of garbage. */
 const RECLAIM_INTERVAL_MS = 5_000
 
@@ -109,9 +109,12 @@ export class ProcessMemory {
     return Math.max((usedBytes - freeBytes) / sample.limitBytes, sample.heapUsage)
   }
 
-  /** Returns how much memory streams must give up, which the next sample will then reflect. */
+  /**
+   * Returns how much memory streams must give up, which the next sample will then reflect. Possible
+   * garbage, including that of streams just reset, counts only once it has survived a GC.
+   */
   takeExcessBytes(): number {
-    const excessBytes = this.usedBytes - this.limitBytes * USAGE_MARKS.reset
+    const excessBytes = this.usedBytes - this.garbageBytes - this.limitBytes * USAGE_MARKS.reset
     if (excessBytes < 0) return 0
     this.sampleExpiresAtMs = 0
     return excessBytes + this.limitBytes * HEADROOM_FRACTION
@@ -149,6 +152,13 @@ export class ProcessMemory {
 
   adjustBytes(byteCount: number): void {
     this.chargedBytes += byteCount
+  }
+
+  /** The most that a GC could free: the growth since the last one, and the released charges. */
+  private get garbageBytes(): number {
+    const { sample, lastGc } = this
+    const releasedBytes = Math.max(0, lastGc.chargedBytes - this.chargedBytes)
+    return getOwnBytes(sample) - lastGc.ownBytes + releasedBytes
   }
 
   private get hasHeadroom(): boolean {
@@ -205,13 +215,12 @@ export class ProcessMemory {
    * due when the possible garbage is half of the room that remains before refusals.
    */
   private shouldReclaim(nowMs: number): boolean {
-    const { sample, lastGc, chargedBytes, limitBytes } = this
+    const { sample, lastGc, chargedBytes, limitBytes, garbageBytes } = this
     const usage = Math.max((this.unchargedBytes + chargedBytes) / limitBytes, sample.heapUsage)
     const elapsedMs = nowMs - lastGc.atMs
-    if (usage < USAGE_MARKS.slowDown || elapsedMs < lastGc.durationMs * RECLAIM_PAUSE_FACTOR)
-      return false
+    const pauseFactor = RECLAIM_PAUSE_FACTOR[usage >= USAGE_MARKS.reset ? 'urgent' : 'usual']
+    if (usage < USAGE_MARKS.slowDown || elapsedMs < lastGc.durationMs * pauseFactor) return false
     if (usage >= USAGE_MARKS.refuse && elapsedMs >= RECLAIM_INTERVAL_MS) return true
-    const garbageBytes = getOwnBytes(sample) - lastGc.ownBytes + lastGc.chargedBytes - chargedBytes
     return (
       garbageBytes / limitBytes >= Math.max(RESERVED_FRACTION, (USAGE_MARKS.refuse - usage) / 2)
     )
