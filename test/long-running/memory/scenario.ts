@@ -30,6 +30,7 @@ export async function runScenario(command, scenario) {
     if (scenario.hasFleet) {
       const client = scenario.client === 'upload' ? 'download' : 'upload'
       const second = await runBurst(bed, { client, count: 1_000, rate: 500, holdMs: 2_000 })
+      for (const name of ['damaged', 'hung']) result.outcomes[name] ??= second.outcomes[name]
       result.recoveryMs = Math.max(result.recoveryMs, second.recoveryMs)
     }
     return {

@@ -1,9 +1,13 @@
+import { once } from 'node:events'
+import { connect } from 'node:net'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { SMALL_BODY_BYTES } from '#io/mux/buffer-budget.ts'
 import { CLIENT_BUDGET } from '#io/mux/client-budget.ts'
+import { detectResets } from '#io/net/socket/detect-resets.ts'
 import { openRequest, responseTo, send } from '../../support/http/http-client.ts'
 import {
   dialPort,
+  ENDPOINT,
   pikoWithHttpService,
   startServer,
   startTcpAgent,
@@ -80,4 +84,20 @@ test('a node with full buffers refuses a download, and says why', async () => {
   await log.entry('limit exceeded', ({ limit }) => limit === 'memory')
   const argv = ['status', `--server.url=http://127.0.0.1:${addresses.admin.port}`]
   await expect.poll(async () => (await runPiko(argv)).stdout).toContain('is low on memory')
+})
+
+test('an evicted response is reset, so that the kernel drops its unsent data too', async () => {
+  const { addresses, log } = await startSized(['--limits.max-buffered-bytes=1MiB'])
+  // The response to a POST is never refused.
+  const head = `POST /${BODY.length} HTTP/1.1\r\nHost: a\r\nx-piko-endpoint: ${ENDPOINT}\r\n\r\n`
+  const sockets = Array.from({ length: 64 }, () => connect(addresses.proxy).on('error', () => {}))
+  onTestFinished(() => sockets.forEach((socket) => socket.destroy()))
+  const reset = Promise.race(sockets.map(async (socket) => once(socket, 'error')))
+  for (const socket of sockets) {
+    detectResets(socket)
+    socket.write(head)
+  }
+  await log.entry('limit exceeded', ({ limit }) => limit === 'limits.max_buffered_bytes')
+  for (const socket of sockets) socket.resume()
+  expect(await reset).toMatchObject([{ code: 'ECONNRESET' }])
 })

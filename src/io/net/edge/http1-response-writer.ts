@@ -21,6 +21,7 @@ import {
 import { getHttpDate } from '../http/http-date.ts'
 import { writeLatin1 } from '../http/latin1.ts'
 import type { Flushable, BatchFlusher } from '../loop/batch-flusher.ts'
+import { abortSocket } from '../socket/abort-socket.ts'
 import { abortSocketAfterData, estimateSendTimeMs } from '../socket/abort-socket-after-data.ts'
 import { setResetOnDestroy } from '../socket/reset-on-destroy.ts'
 import type {
@@ -208,6 +209,8 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
   abort(reason?: LocalReply): void {
     const { socket } = this.connection
     if (reason?.isAfterData !== true) {
+      // After a normal close, the kernel would keep a stalled client's unsent data in memory.
+      if (socket.writableNeedDrain) return abortSocket(socket)
       socket.uncork()
       return void socket.destroy()
     }
