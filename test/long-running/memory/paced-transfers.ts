@@ -93,7 +93,8 @@ export class PacedTransfers {
     http.on('upgrade', ({ url }, socket) => {
       socket.write('HTTP/1.1 101 Switching\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n')
       socket.on('error', () => {}).resume()
-      if (url !== '/quiet') this.send(socket)
+      if (url === '/quiet') socket.on('end', () => socket.destroy())
+      else this.send(socket)
     })
     const tcp = createTcpServer((socket) => this.send(socket.resume()))
     for (const server of [http, tcp])
