@@ -148,8 +148,8 @@ export class Testbed {
       node.pipe(agent.on('error', () => node.destroy()))
       agent.on('data', (chunk) => {
         node.write(chunk)
-        freeAtMs = Math.max(freeAtMs, performance.now()) + chunk.length / UPLINK_BYTES_PER_MS
         if (this.transfers.isHurried) return
+        freeAtMs = Math.max(freeAtMs, performance.now()) + chunk.length / UPLINK_BYTES_PER_MS
         agent.pause()
         void this.ticker.after(freeAtMs - performance.now()).then(() => agent.resume())
       })
