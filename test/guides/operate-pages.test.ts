@@ -47,6 +47,8 @@ const WILDCARD_PAGE = 'manage/wildcard-certificate.md'
 
 /** The other blocks that nothing here pastes or checks, by their first words. */
 const NOT_PASTED = [
+  'manage/load-balancers.md: worker_processes', // test/infrastructure runs both
+  'manage/load-balancers.md: global',
   'deploy/macos-and-windows.md: sudo', // other operating systems
   'deploy/macos-and-windows.md: schtasks',
   'manage/configure.md: server.yaml:2:3:', // output
@@ -192,6 +194,9 @@ async function pasteStep(shell: ReaderShell, step: Instruction): Promise<void> {
   }
   if (step.kind === 'save') return shell.paste(step)
   if (OTHER_HOSTS.some(({ commands }) => commands.test(step.command))) return
+  // Thousands of tunnels belong in the long-running tests.
+  if (step.command.startsWith('piko cluster bench'))
+    return shell.paste({ ...step, command: step.command.replace('5000', '20') })
   if (!/^piko (agent|forward) /.test(step.command)) return shell.paste(step)
   const works = step.command.startsWith('piko agent') ? 'connected' : 'forwarding'
   await shell.paste({ ...step, command: `${step.command} &`, shown: `…"msg":"${works}"…` })
