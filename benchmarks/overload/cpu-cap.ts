@@ -13,7 +13,7 @@ export function capCpu(pids: readonly number[], cores: number): () => Promise<vo
   const own = readFileSync('/proc/self/cgroup', 'utf8')
   const v1 = /:(cpu(?:,\w+)?):(.*)/.exec(own)
   const parent = v1 === null ? /^0::(.*)/m.exec(own)?.[1] : `${v1[1]}${v1[2]}`
-  const path = join('/sys/fs/cgroup', parent ?? '', `piko-bench-${process.pid}`)
+  const path = join('/sys/fs/cgroup', parent ?? '', `piko-bench-${pids[0]}`)
   mkdirSync(path)
   const quotaFile = v1 === null ? 'cpu.max' : 'cpu.cfs_quota_us'
   writeFileSync(join(path, quotaFile), String(Math.round(cores * PERIOD_US)))

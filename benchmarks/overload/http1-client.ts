@@ -5,8 +5,8 @@ import type { LoadClient, OnOutcome } from './load.ts'
 export interface Http1Options {
   readonly path: string
   readonly endpointId: string
-  /** The most connections that a keep-alive pool opens. Without it, each request dials. */
-  readonly poolSize?: number
+  /** Whether connections are pooled. Otherwise each request dials. */
+  readonly keepsAlive?: boolean
 }
 
 interface Connection {
@@ -19,21 +19,19 @@ interface Connection {
 export class Http1Client implements LoadClient {
   private readonly dial: Dial
   private readonly head: string
-  private readonly poolSize: number | undefined
+  private readonly keepsAlive: boolean
   private readonly connections = new Set<Connection>()
   private readonly idleConnections: Connection[] = []
 
-  constructor(dial: Dial, { path, endpointId, poolSize }: Http1Options) {
+  constructor(dial: Dial, { path, endpointId, keepsAlive = false }: Http1Options) {
     this.dial = dial
-    this.poolSize = poolSize
+    this.keepsAlive = keepsAlive
     this.head = `GET ${path} HTTP/1.1\r\nHost: localhost\r\nx-piko-endpoint: ${endpointId}\r\n\r\n`
   }
 
   send(onOutcome: OnOutcome): () => void {
     let idle = this.idleConnections.pop()
     while (idle?.tcpSocket.destroyed === true) idle = this.idleConnections.pop()
-    // A request that finds the pool exhausted is lost.
-    if (idle === undefined && this.connections.size === this.poolSize) return () => {}
     const connection = idle ?? this.open()
     connection.onOutcome = onOutcome
     connection.socket?.write(this.head)
@@ -53,7 +51,7 @@ export class Http1Client implements LoadClient {
         text += bytes.toString('latin1')
         if (!isComplete(text)) return
         connection.onOutcome?.(text.startsWith('HTTP/1.1 200'))
-        if (this.poolSize === undefined || /^connection: close/im.test(text)) destroy(connection)
+        if (!this.keepsAlive || /^connection: close/im.test(text)) destroy(connection)
         else this.idleConnections.push(connection)
         text = ''
       })

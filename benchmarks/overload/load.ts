@@ -58,9 +58,12 @@ export async function runClosedLoop(
 /** Sends requests at a fixed rate, whatever becomes of the earlier ones. */
 export class OpenLoop {
   private readonly client: LoadClient
+  private readonly retriesMax: number
   private readonly requests: SentRequest[] = []
 
-  constructor(client: LoadClient) {
+  /** A failed request is repeated up to `retriesMax` times, at once and with a new deadline. */
+  constructor(client: LoadClient, retriesMax = 0) {
+    this.retriesMax = retriesMax
     this.client = client
   }
 
@@ -88,8 +91,14 @@ export class OpenLoop {
   private send(startedAtMs: number): void {
     const request = { startedAtMs, succeededAtMs: Number.NaN }
     this.requests.push(request)
+    this.attempt(request, this.retriesMax)
+  }
+
+  private attempt(request: SentRequest, retriesLeft: number): void {
     sendWithDeadline(this.client, (isSuccess) => {
       if (isSuccess) request.succeededAtMs = performance.now()
+      // The client has yet to release the connection of the failed attempt.
+      else if (retriesLeft > 0) setImmediate(() => this.attempt(request, retriesLeft - 1))
     })
   }
 

@@ -8,11 +8,13 @@ import { checkRequirements } from '../requirements.ts'
 import { runBenchmark } from '../run-benchmark.ts'
 import { computeSpread } from '../summary.ts'
 import { alignColumns } from '../table.ts'
+import { BALANCER_SCENARIOS, runBalancerTrial } from './balancer-trial.ts'
 import { renderChart } from './chart.ts'
 import type { Program } from './deployment.ts'
 import { type Figures, PHASES, runTrial, SCENARIOS } from './trial.ts'
 
-const CELL_NAMES = Object.keys(SCENARIOS).join(',')
+const CELLS = { ...SCENARIOS, ...BALANCER_SCENARIOS }
+const CELL_NAMES = Object.keys(CELLS).join(',')
 
 const USAGE = `Measures goodput at multiples of the capacity, under a CPU limit. Needs root.
 
@@ -46,7 +48,9 @@ const COLUMNS = [
   'capacity',
   ...PHASES.map(({ load }) => `${load} ×`),
   'sent',
+  'restart',
   'recovered',
+  'WebSockets',
   'quiet client',
   'quiet endpoint',
   'health',
@@ -69,16 +73,26 @@ async function main(argv: readonly string[]): Promise<void> {
   checkRequirements(piko, ['nginx', 'taskset'])
   pinToLoadCore()
   const results: Record<string, Record<string, Figures>> = {}
-  for (const scenario of select(values.cells, SCENARIOS)) {
-    const series = programs.map((program) => ({ program, trials: [] as Figures[] }))
+  for (const scenario of select(values.cells, CELLS)) {
+    const hasBalancer = 'balancer' in scenario
+    if (hasBalancer) checkRequirements(piko, [scenario.balancer])
+    // The other contenders cannot serve agents and clients on one port.
+    const series = programs
+      .filter(({ command }) => !hasBalancer || command?.[0] === process.execPath)
+      .map((program) => ({ program, trials: [] as Figures[] }))
     for (let round = 0; round < parseCount('rounds', values.rounds); round++) {
       for (const { program, trials } of series)
-        trials.push(await runTrial(program, scenario, addressCount))
+        trials.push(
+          await (hasBalancer
+            ? runBalancerTrial(program, scenario)
+            : runTrial(program, scenario, addressCount)),
+        )
     }
     const rows = series.map(({ program, trials }) => [program.label, getMedians(trials)] as const)
-    results[scenario.title] = Object.fromEntries(rows)
-    const grid = rows.map(([label, figures]) => [label].concat(formatFigures(figures)))
-    console.log(`${alignColumns([[scenario.title, ...COLUMNS], ...grid]).join('\n')}\n`)
+    if (!hasBalancer) results[scenario.title] = Object.fromEntries(rows)
+    const columns = COLUMNS.filter((name) => rows.some(([, figures]) => name in figures))
+    const grid = rows.map(([label, figures]) => [label].concat(formatFigures(figures, columns)))
+    console.log(`${alignColumns([[scenario.title, ...columns], ...grid]).join('\n')}\n`)
   }
   if (values.chart !== undefined) writeFileSync(values.chart, renderChart(results))
 }
@@ -97,8 +111,8 @@ function getMedians(trials: readonly Figures[]): Figures {
   return Object.fromEntries(Object.keys(trials[0] ?? {}).map((name) => [name, getMedian(name)]))
 }
 
-function formatFigures(figures: Figures): string[] {
-  return COLUMNS.map((name) => figures[name]?.toFixed(name === 'capacity' ? 0 : 2) ?? '–')
+function formatFigures(figures: Figures, columns: readonly string[]): string[] {
+  return columns.map((name) => figures[name]?.toFixed(name === 'capacity' ? 0 : 3) ?? '–')
 }
 
 await runBenchmark(main)

@@ -38,12 +38,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     title: 'Node, unlimited keep-alive pool',
     // Each excess request dials, so a faster node would exhaust the generator's CPU and sockets.
     cores: 0.15,
-    createClient: (dial) => new Http1Client(dial, { ...REQUEST, poolSize: Infinity }),
-  },
-  'pool-512': {
-    ...NODE,
-    title: 'Node, pool of 512 connections',
-    createClient: (dial) => new Http1Client(dial, { ...REQUEST, poolSize: 512 }),
+    createClient: (dial) => new Http1Client(dial, { ...REQUEST, keepsAlive: true }),
   },
   agent: {
     title: 'Agent',

@@ -1,0 +1,52 @@
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { WebSocket, WebSocketServer } from 'ws'
+import { prepareBalancer, shareProxyPort } from '#benchmarks/overload/documented-balancer.ts'
+import { openRequest, responseTo, send } from '../support/http/http-client.ts'
+import { HttpService } from '../support/http/http-service.ts'
+import { freeAddress } from '../support/piko/cluster.ts'
+import { ENDPOINT, startAgent, startServer } from '../support/piko/piko.ts'
+import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+
+const missing = ['nginx', 'haproxy'].find((program) => spawnSync(program, ['-v']).error)
+skipTestsIf(missing && `${missing} is not installed`)
+
+test.each([
+  ['nginx', 502],
+  ['haproxy', 503],
+])(
+  "the manual's %s configuration limits requests, but not tunnels or WebSockets",
+  async (balancer, refusal) => {
+    const front = await freeAddress()
+    const { flags, token } = await shareProxyPort(front.port)
+    const { addresses, log } = await startServer(flags)
+    const directory = mkdtempSync(join(tmpdir(), 'piko-balancer-'))
+    const nodes = [{ proxy: addresses.proxy.port, admin: addresses.admin.port }]
+    const [program, ...args] = prepareBalancer({
+      balancer,
+      requestsMax: 1,
+      directory,
+      port: front.port,
+      nodes,
+    })
+    const child = spawn(program, args, { stdio: 'inherit' })
+    const service = await HttpService.start((_, response) => void response.write('endless'))
+    onTestFinished(async () => {
+      if (child.kill()) await once(child, 'exit')
+      await service.close()
+      rmSync(directory, { recursive: true })
+    })
+    new WebSocketServer({ server: service.server }).on('connection', (socket) => socket.close())
+    await startAgent(front, service, { flags: ['--connect.token', token] })
+    await log.logged('upstream connected')
+
+    const stream = (await responseTo(openRequest(front).end())).on('error', () => {})
+    expect([stream.statusCode, (await send(front)).status]).toEqual([200, refusal])
+    const headers = { 'x-piko-endpoint': ENDPOINT }
+    await once(new WebSocket(`ws://127.0.0.1:${front.port}`, { headers }), 'close')
+  },
+)
