@@ -103,6 +103,7 @@ function inferSchema(name: string, value: unknown): Json {
   if (name === 'sysctls') return SYSCTLS_SCHEMA
   if (value === null) return { type: ['integer', 'null'], minimum: 1 }
   if (name === 'maxUnavailable') return { type: ['integer', 'string'], minimum: 0, pattern: '%$' }
+  if (name === 'maxConnections') return { type: 'integer', minimum: 1 }
   if (Array.isArray(value)) return { type: 'array' }
   if (typeof value === 'object') return inferObjectSchema(name, value as Json)
   if (typeof value === 'number') return { type: 'integer', minimum: 0 }

@@ -37,6 +37,8 @@ test.each([
   ['piko', 'terminationGracePeriodSeconds=69', 'pods would be killed'],
   ['piko-agent', 'terminationGracePeriodSeconds=69', 'pods would be killed'],
   ['piko', 'config.grace_period=soon', 'grace_period'],
+  ['piko', 'httpRoute.enabled=true,httpRoute.tunnelHostname=a.test', 'in httpRoute.hostnames'],
+  ['piko', 'envoyGateway.maxConnections=0', 'maxConnections'],
   ['piko', 'replicaCout=3', 'replicaCout'],
   ['piko', 'sysctls.net.ipv4.tcp_notsent_lowat=1', 'sysctls'],
   ['piko-agent', 'sysctls.rounded=9007199254740993', 'sysctls'],
@@ -209,6 +211,64 @@ test('routes spell out the defaults of their references, and can leave out timeo
     { timeouts: { request: '0s' }, backendRefs: [{ group: '', kind: 'Service', weight: 1 }] },
   ])
   expect(agents.spec.rules[0]).not.toHaveProperty('timeouts')
+})
+
+const ENVOY_API = '--api-versions=gateway.envoyproxy.io/v1alpha1/BackendTrafficPolicy'
+const REQUEST_LIMIT = '--set=envoyGateway.maxRequests=768'
+
+function renderGateway(...flags: string[]) {
+  const { ofKind } = render('piko', valuesOf('piko', 'envoy-gateway'), ...flags)
+  const routes = ofKind('HTTPRoute').map(({ metadata, spec }) => [metadata.name, spec])
+  const limits: string[] = ofKind('BackendTrafficPolicy').flatMap(({ spec }) =>
+    spec.targetRefs.map(({ name }) => `${name} ${spec.circuitBreaker.maxParallelRequests}`),
+  )
+  return { routes: Object.fromEntries(routes), limits: limits.toSorted() }
+}
+
+test("tunnels on the agents' host get their own route to the proxy port", () => {
+  const { 'release-piko': clients, 'release-piko-tunnels': tunnels } = renderGateway().routes
+  const paths = ['/piko/v1/upstream/', '/pico/v1/listener/']
+  const matches = paths.map((value) => ({ path: { type: 'PathPrefix', value } }))
+  const rules = [{ ...clients.rules[0], matches }]
+  expect(tunnels).toEqual({ ...clients, hostnames: ['piko.example.com'], rules })
+})
+
+test("Envoy Gateway's policy covers every route", () => {
+  expect(renderGateway(ENVOY_API).limits).toEqual([
+    'release-piko 50000',
+    'release-piko-tunnels 50000',
+    'release-piko-upstream 50000',
+  ])
+})
+
+test('tunnels and WebSockets bypass the request limit', () => {
+  const { routes, limits } = renderGateway(ENVOY_API, REQUEST_LIMIT)
+  expect(limits).toEqual([
+    'release-piko 768',
+    'release-piko-tunnels 50000',
+    'release-piko-upstream 50000',
+    'release-piko-websockets 50000',
+  ])
+  expect(routes['release-piko-websockets']).toMatchObject({
+    hostnames: routes['release-piko'].hostnames,
+    rules: [{ matches: [{ headers: [{ name: 'Upgrade' }] }] }],
+  })
+})
+
+test.each([
+  [[]],
+  [[ENVOY_API, '--set=envoyGateway.enabled=false']],
+  [[ENVOY_API, '--set=envoyGateway=null']],
+  [[ENVOY_API, '--set=httpRoute.enabled=false,upstreamHttpRoute.enabled=false']],
+])('the chart renders nothing specific to Envoy Gateway with the flags %j', (flags) => {
+  const { routes, limits } = renderGateway(REQUEST_LIMIT, ...flags)
+  expect(limits).toEqual([])
+  expect(routes).not.toHaveProperty('release-piko-websockets')
+})
+
+test('the notes report a policy that was left out', () => {
+  expect(notes('envoyGateway.enabled=true')).toContain('BackendTrafficPolicy')
+  expect(notes('httpRoute.enabled=true')).not.toContain('BackendTrafficPolicy')
 })
 
 const SHARED_PORT = 'config: { upstream: { share_proxy_port: true } }'

@@ -222,6 +222,8 @@ httpRoute:
   parentRefs: []
   # -- Hostnames. Wildcards are allowed.
   hostnames: ['*.piko.example.com']
+  # -- The entry of `hostnames` that agents connect to with `config.upstream.share_proxy_port`. Their tunnels get a separate HTTPRoute, so that they cannot use up Envoy Gateway's connections for clients.
+  tunnelHostname: ''
   # -- Request timeout of the route. `0s` disables it, because streams can be long-lived. Empty leaves out `timeouts`, which GKE rejects.
   requestTimeout: 0s
 
@@ -246,6 +248,14 @@ upstreamHttpRoute:
   hostnames: [agents.example.com]
   # -- Request timeout of the route. `0s` disables it, because tunnels are long-lived. Empty leaves out `timeouts`, which GKE rejects.
   requestTimeout: 0s
+
+envoyGateway:
+  # -- Create a BackendTrafficPolicy for the HTTPRoutes, if the cluster has that kind. On these routes, it replaces a BackendTrafficPolicy that targets the Gateway.
+  enabled: false
+  # -- Connections that each Envoy pod may open for each route, to all nodes together. Every tunnel and WebSocket holds one. Envoy's own default is 1,024.
+  maxConnections: 50000
+  # -- Client requests that each Envoy pod may have in flight, to all nodes together. Further requests get a 503. Tunnels and WebSockets do not count. `0` leaves only `maxConnections`.
+  maxRequests: 0
 
 networkPolicy:
   # -- Create a NetworkPolicy that restricts the gossip port to Piko nodes and the admin port to `adminFrom`.

@@ -94,6 +94,11 @@ type: {{ .type }}
 {{- end -}}
 {{- end -}}
 
+{{/* Non-empty if Envoy Gateway's policy is enabled and the cluster has its CRD. */}}
+{{- define "piko.hasEnvoyPolicy" -}}
+{{- if and (.Values.envoyGateway | default dict).enabled (.Capabilities.APIVersions.Has "gateway.envoyproxy.io/v1alpha1/BackendTrafficPolicy") }}true{{ end -}}
+{{- end -}}
+
 {{/* Non-empty if the proxy port uses ACME certificates. */}}
 {{- define "piko.proxyAcme" -}}
 {{- if dig "proxy" "tls" "acme" false (fromYaml (include "piko.config" .)) }}true{{ end -}}

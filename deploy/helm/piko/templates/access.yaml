@@ -1,4 +1,8 @@
 {{- /* Renders an Ingress and an HTTPRoute each for clients and agents. With --reuse-values, newer values may be unset. */}}
+{{- $envoy := .Values.envoyGateway | default dict }}
+{{- $hasPolicy := include "piko.hasEnvoyPolicy" . }}
+{{- $hasRequestLimit := and $hasPolicy $envoy.maxRequests .Values.httpRoute.enabled }}
+{{- $routeNames := list }}
 {{- range $port := list "proxy" "upstream" }}
 {{- $isProxy := eq $port "proxy" }}
 {{- $suffix := ternary "" "-upstream" $isProxy }}
@@ -42,11 +46,22 @@ spec:
     {{- end }}
 {{- end }}
 {{- if $route.enabled }}
+{{- /* Maps name suffixes to hostnames. Envoy Gateway counts connections separately for each route. */}}
+{{- $routes := dict $suffix $route.hostnames }}
+{{- with $route.tunnelHostname }}
+{{- /* Envoy does not fall back from an exact host to a wildcard, so the host's other paths would get a 404. */}}
+{{- if not (has . $route.hostnames) }}{{ fail "httpRoute.tunnelHostname must also be listed in httpRoute.hostnames" }}{{ end }}
+{{- $_ := set $routes "-tunnels" (list .) }}
+{{- end }}
+{{- if and $isProxy $hasRequestLimit }}{{ $_ := set $routes "-websockets" $route.hostnames }}{{ end }}
+{{- range $routeSuffix, $hostnames := $routes }}
+{{- $name := print (include "piko.fullname" $) $routeSuffix }}
+{{- $routeNames = append $routeNames $name }}
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata:
-  name: {{ include "piko.fullname" $ }}{{ $suffix }}
+  name: {{ $name }}
   namespace: {{ $.Release.Namespace }}
   labels:
     {{- include "piko.labels" $ | nindent 4 }}
@@ -61,12 +76,20 @@ spec:
     {{- end }}
   {{- end }}
   hostnames:
-    {{- required "an HTTPRoute needs hostnames" $route.hostnames | toYaml | nindent 4 }}
+    {{- required "an HTTPRoute needs hostnames" $hostnames | toYaml | nindent 4 }}
   rules:
     - matches:
+        {{- range ternary (list "/piko/v1/upstream/" "/pico/v1/listener/") (list "/") (eq $routeSuffix "-tunnels") }}
         - path:
             type: PathPrefix
-            value: /
+            value: {{ . }}
+          {{- if eq $routeSuffix "-websockets" }}
+          headers:
+            - type: RegularExpression
+              name: Upgrade
+              value: (?i)websocket
+          {{- end }}
+        {{- end }}
       {{- with dig "requestTimeout" "0s" $route }}
       timeouts:
         request: {{ . | quote }}
@@ -77,5 +100,37 @@ spec:
           weight: 1
           name: {{ include "piko.fullname" $ }}-{{ $port }}
           port: {{ include (printf "piko.%sServicePort" $port) $ }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if and $hasPolicy $routeNames }}
+{{- $name := include "piko.fullname" . }}
+{{- $maxConnections := $envoy.maxConnections | default 50000 }}
+{{- $policies := dict $name (dict "routes" $routeNames "maxRequests" $maxConnections) }}
+{{- if $hasRequestLimit }}
+{{- $_ := set (get $policies $name) "routes" (without $routeNames $name) }}
+{{- $_ := set $policies (print $name "-requests") (dict "routes" (list $name) "maxRequests" $envoy.maxRequests) }}
+{{- end }}
+{{- range $policyName, $policy := $policies }}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: BackendTrafficPolicy
+metadata:
+  name: {{ $policyName }}
+  namespace: {{ $.Release.Namespace }}
+  labels:
+    {{- include "piko.labels" $ | nindent 4 }}
+spec:
+  targetRefs:
+    {{- range $policy.routes }}
+    - group: gateway.networking.k8s.io
+      kind: HTTPRoute
+      name: {{ . }}
+    {{- end }}
+  {{- /* A request limit leaves maxConnections high, because at that limit Envoy queues requests instead of refusing them. */}}
+  circuitBreaker:
+    maxConnections: {{ int $maxConnections }}
+    maxPendingRequests: {{ int $policy.maxRequests }}
+    maxParallelRequests: {{ int $policy.maxRequests }}
 {{- end }}
 {{- end }}

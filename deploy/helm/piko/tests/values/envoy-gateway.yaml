@@ -1,0 +1,7 @@
+httpRoute:
+  enabled: true
+  parentRefs: [{ name: public }]
+  hostnames: [piko.example.com, '*.piko.example.com']
+  tunnelHostname: piko.example.com
+upstreamHttpRoute: { enabled: true, parentRefs: [{ name: public }] }
+envoyGateway: { enabled: true }
