@@ -168,13 +168,18 @@ test.each([
       httpRoute: {
         parentRefs: [{ namespace: 'infra', name: 'edge', port: 443 }],
         hostnames: HOSTS,
+        tunnelHostname: HOSTS[0],
       },
+      envoyGateway: { enabled: true },
     },
   ],
   [{ ...ROUTED, ingress: 'a', 'private-proxy': true }, { upstreamIngress: { hosts: [HOSTS[0]] } }],
   [
     { ...ROUTED, gateway: 'edge:8443', 'private-proxy': true },
-    { upstreamHttpRoute: { parentRefs: [{ name: 'edge', port: 8_443 }] } },
+    {
+      upstreamHttpRoute: { parentRefs: [{ name: 'edge', port: 8_443 }] },
+      envoyGateway: { enabled: true },
+    },
   ],
 ])('piko init %j exposes one port, with valid settings', async (flags, exposure) => {
   const dir = newDir()
@@ -323,6 +328,10 @@ test.each([
   const dir = newDir('.')
   await expect(init(dir, flags)).rejects.toThrow(message)
   expect(readdirSync(dir)).toEqual([])
+})
+
+test('behind a Gateway, the output names the policy that raises its limits', async () => {
+  expect(await init(newDir(), { ...ROUTED, gateway: 'a' })).toContain('BackendTrafficPolicy')
 })
 
 test('behind a Gateway, --email causes a warning instead of an error', async () => {

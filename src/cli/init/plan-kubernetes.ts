@@ -10,6 +10,9 @@ import { type InitConfig, isBehindController, listEndpointDomains } from './sett
 const ROOT_CAS_DIR = '/etc/piko/acme'
 const KUBECTL = 'kubectl --namespace piko'
 const HTTPS_ONLY_ANNOTATIONS = { 'traefik.ingress.kubernetes.io/router.tls': 'true' }
+const GATEWAY_LIMIT_NOTE =
+  'The Gateway must allow a connection for every tunnel. For Envoy Gateway, the chart adds a\n' +
+  '   BackendTrafficPolicy that raises the limit. For others, see docs/manage/load-balancers.md.'
 
 /** Plans a cluster that the Helm chart installs. The chart generates the cluster secret. */
 export function planKubernetes(config: InitConfig, keys: Keys): Plan {
@@ -104,7 +107,17 @@ function buildRoute(config: InitConfig): Mapping {
     return { [privateProxy ? 'upstreamIngress' : 'ingress']: values }
   }
   const values = { enabled: true, parentRefs: [parseGateway(gateway)], hostnames: hosts }
-  return { [privateProxy ? 'upstreamHttpRoute' : 'httpRoute']: values }
+  const tunnelHostname = comment("Gives agents' tunnels a route of their own.", hosts[0])
+  return {
+    ...(privateProxy
+      ? { upstreamHttpRoute: values }
+      : { httpRoute: { ...values, tunnelHostname } }),
+    envoyGateway: comment(
+      'If Envoy Gateway is installed, raises its limit of 1,024 connections. "helm template"\n' +
+        'needs --api-versions gateway.envoyproxy.io/v1alpha1/BackendTrafficPolicy for this.',
+      { enabled: true },
+    ),
+  }
 }
 
 function listHosts(config: InitConfig): string[] {
@@ -156,7 +169,7 @@ function describeCertificates(config: InitConfig): string {
   if (config.gateway !== '')
     return (
       `Gateway port ${parseGateway(config.gateway).port} must allow routes from the namespace ` +
-      `piko, and ${certificate}`
+      `piko, and ${certificate}\n   ${GATEWAY_LIMIT_NOTE}`
     )
   return config.tlsSecret === ''
     ? `Without --tls-secret, the ingress controller must serve HTTPS and ${certificate}`
