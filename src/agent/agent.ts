@@ -11,7 +11,7 @@ import { Metrics } from '#io/metrics/metrics.ts'
 import { createMetricsServer } from '#io/metrics/metrics-server.ts'
 import { RequestMetrics } from '#io/metrics/request-metrics.ts'
 import type { LocalServer } from '#io/net/edge/local-server.ts'
-import { toHintField } from '#sdk/connect/connect-advice.ts'
+import { BALANCER_LIMIT_HINT, toHintField } from '#sdk/connect/connect-advice.ts'
 import type { QueryTarget } from '#sdk/connect/node-queries.ts'
 import type { EnrolledAgent } from '#sdk/enrollment/enrolled-agent.ts'
 import { DialQueue } from '#sdk/tunnels/dial-queue.ts'
@@ -22,7 +22,7 @@ import { ClientTlsFiles } from '#io/net/tls/client-tls-files.ts'
 import { MuxSharedState } from '#io/mux/mux-connection.ts'
 import { YoungGenerationGc } from '#io/net/loop/young-generation-gc.ts'
 import type { StopOptions } from '#io/net/loop/serving-drain.ts'
-import { CodedError, describeError } from '#std/errors.ts'
+import { CodedError, describeError, errorCode } from '#std/errors.ts'
 import { assert } from '#std/assert.ts'
 import { builtPages } from '#io/release/built-pages.ts'
 import {
@@ -526,7 +526,12 @@ export class Agent implements Reloadable<AgentConfig> {
   }
 
   private getHintLogField(reason: PikoError, endpointId: string) {
-    // The hints describe `connect.token`, which a token function replaces.
+    if (
+      errorCode(reason.cause) === 'handshake-timeout' &&
+      this.activeListeners.some(({ listener }) => listener.tunnels.isConnected)
+    )
+      return { advice: `other tunnels are connected, so ${BALANCER_LIMIT_HINT}` }
+    // The remaining hints describe `connect.token`, which a token function replaces.
     if (this.options.token !== undefined) return {}
     const { token, tenantId } = this.config.connect
     const { enrolledAgent } = this

@@ -4,6 +4,7 @@ import { DialError, readDialError } from '../net/outbound/dial-error.ts'
 import { createRequest } from '../net/outbound/http-connection.ts'
 import { networkError, resolveRoute, type RouteTarget } from '../net/outbound/route.ts'
 import { assert } from '#std/assert.ts'
+import { CodedError } from '#std/errors.ts'
 import {
   computeAcceptValue,
   generateHandshakeKey,
@@ -72,7 +73,8 @@ function beginDial(target: DialOptions, failureSignal: AbortSignal): DialAttempt
   }
   const failWithoutResponse = (cause: Error): void => fail(networkError(target, cause, describe()))
   const timer = setTimeout(
-    () => failWithoutResponse(new Error(`timed out after ${timeoutMs} ms`)),
+    () =>
+      failWithoutResponse(new CodedError('handshake-timeout', `timed out after ${timeoutMs} ms`)),
     timeoutMs,
   )
   const clearDialTimer = (): void => clearTimeout(timer)

@@ -14,6 +14,10 @@ export interface Credentials {
   readonly isEnrolled?: boolean
 }
 
+/** The hint for a tunnel that cannot connect while others to the same URL work. */
+export const BALANCER_LIMIT_HINT =
+  "a likely cause is the load balancer's connection limit (see docs/manage/load-balancers.md)"
+
 const HOST_HINT =
   'the piko.hosts claim of connect.token must include the host; if the server has tenants, ' +
   'the tenant’s "hosts" setting must include it too'
