@@ -35,6 +35,10 @@ export class BenchUpstream implements ListenerTunnelHandler {
     this.logger = logger
   }
 
+  get isConnected(): boolean {
+    return this.tunnel.isConnected
+  }
+
   start(): void {
     this.tunnel.start()
   }

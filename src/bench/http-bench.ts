@@ -5,7 +5,10 @@ import { encodeLatin1 } from '#io/net/http/latin1.ts'
 import type { BatchFlusher } from '#io/net/loop/batch-flusher.ts'
 import { Http2Pool } from '#io/net/pool/http2-pool.ts'
 import { SocketPool } from '#io/net/pool/socket-pool.ts'
-import { ClientTls } from '#io/net/tls/client-tls.ts'
+import { loadClientTls } from '#io/net/tls/client-tls-files.ts'
+import type { ClientTls } from '#io/net/tls/client-tls.ts'
+import { BALANCER_LIMIT_HINT } from '#sdk/connect/connect-advice.ts'
+import { PikoError } from '#sdk/connect/piko-error.ts'
 import { CodedError } from '#std/errors.ts'
 import type { HostPort } from '#std/host-port.ts'
 import { randomBelow } from '#std/prng.ts'
@@ -51,18 +54,21 @@ export class HttpBench {
   private readonly http1Pool: SocketPool
   private readonly http2Pool: Http2Pool
   private readonly body: string
+  private readonly token: string
   private readonly stats = new BenchStats()
 
   constructor(config: BenchHttpConfig, logger: Logger) {
     this.config = config
     this.body = 'x'.repeat(config.size)
+    this.token = config.connect.token.reveal()
     // Use no more endpoints than upstreams, since an endpoint without an upstream only returns
     // errors.
     const endpointCount = Math.min(config.endpoints, config.upstreams)
     this.endpointIds = Array.from({ length: endpointCount }, (_, index) => `bench-${index}`)
     const runtime = new MuxSharedState()
-    this.upstreams = this.createUpstreams(runtime, logger.child('upstream'))
-    const address = parseProxyAddress(config.connect.proxyUrl)
+    const tls = loadClientTls(config.connect.tls)
+    this.upstreams = this.createUpstreams(runtime, tls, logger.child('upstream'))
+    const address = parseProxyAddress(config.connect.proxyUrl, tls)
     this.http1Pool = createHttp1Pool(address, runtime.flusher)
     this.http2Pool = createHttp2Pool(address)
   }
@@ -95,12 +101,17 @@ export class HttpBench {
     const deadlineMs = performance.now() + timeoutMs
     for (const upstream of this.upstreams) upstream.start()
     const allConnected = Promise.all(this.upstreams.map(async ({ ready }) => ready))
-    await withTimeout(allConnected, timeoutMs).catch((timeoutError: unknown) => {
-      const cause =
-        this.upstreams.find(({ lastFailureReason }) => lastFailureReason)?.lastFailureReason ??
-        timeoutError
-      throw new BenchError('upstreams', 'the upstreams cannot connect to the server', { cause })
-    })
+    try {
+      await withTimeout(allConnected, timeoutMs)
+      // The upstreams must be connected at the same time, not take each other's connections.
+      await retryUntilSuccess(
+        async () =>
+          this.upstreams.every(({ isConnected }) => isConnected) ? undefined : 'timeout',
+        deadlineMs,
+      )
+    } catch (error) {
+      throw this.explainConnectFailure(error)
+    }
     // In a cluster, it takes a moment for gossip to propagate every endpoint to every node.
     const probes = this.endpointIds.map(async (endpointId) => {
       return retryUntilSuccess(async () => this.probe(endpointId), deadlineMs)
@@ -108,6 +119,21 @@ export class HttpBench {
     await Promise.all(probes).catch((cause: unknown) => {
       throw new BenchError('endpoints', 'requests are not reaching the upstreams', { cause })
     })
+  }
+
+  /** Reports how many upstreams connected. `error` is a node's rejection or the timeout. */
+  private explainConnectFailure(error: unknown): BenchError {
+    const missing = this.upstreams.filter(({ isConnected }) => !isConnected)
+    const total = this.upstreams.length
+    const isRejected = error instanceof PikoError
+    const lastFailure = missing.find((upstream) => upstream.lastFailureReason)?.lastFailureReason
+    const cause = isRejected ? error : (lastFailure ?? error)
+    if (isRejected || missing.length === total)
+      return new BenchError('upstreams', 'the upstreams cannot connect to the server', { cause })
+    const summary = `only ${total - missing.length} of ${total} upstreams connected`
+    const isFromNode = cause instanceof PikoError && cause.serverCode !== undefined
+    const hint = `; unless a longer --connect.timeout connects more, ${BALANCER_LIMIT_HINT}`
+    return new BenchError('upstreams', isFromNode ? summary : summary + hint, { cause })
   }
 
   /**
@@ -159,7 +185,13 @@ export class HttpBench {
     if (config.http2) {
       const { host: authority } = new URL(config.connect.proxyUrl)
       const body = Buffer.from(this.body)
-      new Http2BenchClient({ ...options, pool: http2Pool, authority, body }).send()
+      new Http2BenchClient({
+        ...options,
+        pool: http2Pool,
+        authority,
+        token: this.token,
+        body,
+      }).send()
     } else {
       const buildRequest = (endpointId: string): string => this.buildRequest(endpointId)
       new BenchClient({ ...options, pool: http1Pool, buildRequest, size: config.size }).send()
@@ -168,12 +200,17 @@ export class HttpBench {
 
   private buildRequest(endpointId: string): string {
     const { host } = new URL(this.config.connect.proxyUrl)
-    const headers = `Host: ${host}\r\nX-Piko-Endpoint: ${endpointId}`
+    const authorization = this.token && `Authorization: Bearer ${this.token}\r\n`
+    const headers = `Host: ${host}\r\n${authorization}X-Piko-Endpoint: ${endpointId}`
     const lengthHeader = `Content-Length: ${this.body.length}`
     return `POST / HTTP/1.1\r\n${headers}\r\n${lengthHeader}\r\n\r\n${this.body}`
   }
 
-  private createUpstreams(runtime: MuxSharedState, logger: Logger): BenchUpstream[] {
+  private createUpstreams(
+    runtime: MuxSharedState,
+    tls: ClientTls,
+    logger: Logger,
+  ): BenchUpstream[] {
     const { connect, upstreams } = this.config
     const response = encodeLatin1(
       `HTTP/1.1 200 OK\r\nContent-Length: ${this.body.length}\r\n\r\n${this.body}`,
@@ -184,6 +221,8 @@ export class HttpBench {
         url: connect.upstreamUrl,
         endpointId,
         connectTimeoutMs: connect.timeoutMs,
+        token: this.token,
+        tls: () => tls,
         runtime,
       }
       return new BenchUpstream(options, response, logger)
@@ -195,10 +234,9 @@ interface ProxyAddress extends HostPort {
   readonly tls: (() => ClientTls) | undefined
 }
 
-function parseProxyAddress(proxyUrl: string): ProxyAddress {
+function parseProxyAddress(proxyUrl: string, clientTls: ClientTls): ProxyAddress {
   const { protocol, hostname, port } = new URL(proxyUrl)
   const isSecure = protocol === 'https:'
-  const clientTls = new ClientTls()
   return {
     host: hostname.replace(/^\[(.*)\]$/, '$1'),
     port: port === '' ? (isSecure ? 443 : 80) : Number(port),

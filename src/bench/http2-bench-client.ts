@@ -7,6 +7,8 @@ import type { BenchClientEvents } from './bench-client.ts'
 export interface Http2BenchClientOptions extends BenchClientEvents {
   readonly pool: Pick<Http2Pool, 'acquire'>
   readonly authority: string
+  /** The bearer token, or '' to send none. */
+  readonly token: string
   /** The request body. Response bodies are expected to have the same length. */
   readonly body: Buffer
   readonly timeoutMs: number
@@ -36,8 +38,9 @@ export class Http2BenchClient {
   }
 
   private request(connection: PooledHttp2Connection, endpointId: string, startedMs: number): void {
-    const { authority, body, timeoutMs } = this.options
+    const { authority, token, body, timeoutMs } = this.options
     const headers = [ENDPOINT_HEADER, endpointId, 'content-length', String(body.length)]
+    if (token !== '') headers.push('authorization', `Bearer ${token}`)
     let status = 0
     let bodyBytes = 0
     let isComplete = false

@@ -1,8 +1,10 @@
+import { withFileVariant } from '#io/config/schema/file-fields.ts'
 import { duration, flag, integer } from '#io/config/schema/number-fields.ts'
 import { section } from '#io/config/schema/section.ts'
 import type { ConfigOf } from '#io/config/schema/section.ts'
-import { choice, url } from '#io/config/schema/text-fields.ts'
+import { bearerToken, choice, url } from '#io/config/schema/text-fields.ts'
 import { logSection } from '#io/log/settings.ts'
+import { clientTlsSection } from '#io/net/tls/settings.ts'
 
 const connectSection = section(
   {
@@ -20,8 +22,15 @@ const connectSection = section(
     timeoutMs: duration({
       default: '5s',
       required: true,
-      help: 'How long to wait for all upstreams to connect and become reachable.',
+      help:
+        'How long to wait for all upstreams to connect and become reachable. ' +
+        'Allow a minute for thousands of upstreams.',
     }),
+    ...withFileVariant(
+      'token',
+      bearerToken({ help: 'Token that may listen on and connect to the endpoints `bench-*`.' }),
+    ),
+    tls: clientTlsSection('Piko'),
   },
   // The Go implementation of Piko calls this section `server`.
   { aliases: ['server'], help: 'The servers to benchmark.' },

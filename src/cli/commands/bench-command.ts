@@ -14,10 +14,12 @@ const benchHttpCommand = defineCommand({
   description:
     'Connects test upstreams to the server, sends requests to them through the server, and ' +
     'reports throughput, latency and errors. Works with any Piko server. After Ctrl-C it ' +
-    'reports the results so far.',
+    'reports the results so far. Fails if not all upstreams connect, so it also checks that ' +
+    'a load balancer allows that many tunnels.',
   examples: [
     'piko cluster bench',
     'piko cluster bench --requests 1000000 --clients 32 --size 100 --output json',
+    'piko cluster bench --upstreams 5000 --connect.timeout 1m --connect.token-file bench.token',
   ],
   root: benchHttpConfig,
   async run({ config, context }) {
