@@ -5,5 +5,5 @@ export function guideBlocks(page: string, heading: string, language: string): st
   const section = readFileSync(page, 'utf8').split(`\n## ${heading}\n`)[1]?.split('\n## ')[0] ?? ''
   const blocks = [...section.matchAll(new RegExp(`^\`\`\`${language}\\n([^]*?)^\`\`\`$`, 'gm'))]
   if (blocks.length === 0) throw new Error(`${page} has no ${language} below "${heading}"`)
-  return blocks.map(([, text]) => text)
+  return blocks.map(([, text = '']) => text)
 }

@@ -74,14 +74,14 @@ describe.each(LIBRARY_TOKENS)('$name', (row) => {
     const { nodes, piko, call, statuses } = await start(3, row.tenant)
     await serve(nodes[0], row.tenant)
     const token = await issueToken(key, row, secondsFromNow(-1))
-    for (const claim of ['jti', 'sub'] as const) {
+    for (const [claim, id] of Object.entries<string>({ jti: row.jti, sub: row.sub })) {
       await expect.poll(async () => statuses(token)).toEqual([200, 200, 200])
       const ends = await openConnections(nodes, token)
-      const { stdout } = await piko(`token revoke --${claim} ${row[claim]} --output json`)
+      const { stdout } = await piko(`token revoke --${claim} ${id} --output json`)
       expect(JSON.parse(stdout)).toMatchObject({ tunnels: 3, streams: 3 })
       await Promise.all(ends)
       expect(await statuses(token)).toEqual([401, 401, 401])
-      if (claim === 'jti') await piko(`token restore jti:${row.jti}`)
+      if (claim === 'jti') await piko(`token restore jti:${id}`)
     }
     const reissued = await issueToken(key, { ...row, aheadS: 0 }, secondsFromNow(2))
     await expect.poll(async () => statuses(reissued)).toEqual([200, 200, 200])
