@@ -251,7 +251,9 @@ test('tunnels and WebSockets bypass the request limit', () => {
   ])
   expect(routes['release-piko-websockets']).toMatchObject({
     hostnames: routes['release-piko'].hostnames,
-    rules: [{ matches: [{ headers: [{ name: 'Upgrade' }] }] }],
+    rules: [
+      { matches: [{ headers: [{ name: 'Upgrade' }] }, { path: { value: '/piko/v1/enroll' } }] },
+    ],
   })
 })
 

@@ -19,7 +19,7 @@ test.each([
   ['nginx', 502],
   ['haproxy', 503],
 ])(
-  "the manual's %s configuration limits requests, but not tunnels or WebSockets",
+  "the manual's %s configuration limits requests, but not agents or WebSockets",
   async (balancer, refusal) => {
     const front = await freeAddress()
     const { flags, token } = await shareProxyPort(front.port)
@@ -46,6 +46,8 @@ test.each([
 
     const stream = (await responseTo(openRequest(front).end())).on('error', () => {})
     expect([stream.statusCode, (await send(front)).status]).toEqual([200, refusal])
+    const enrollment = await fetch(`http://127.0.0.1:${front.port}/piko/v1/enroll`)
+    expect(enrollment.headers.get('content-type')).toContain('json')
     const headers = { 'x-piko-endpoint': ENDPOINT }
     await once(new WebSocket(`ws://127.0.0.1:${front.port}`, { headers }), 'close')
   },

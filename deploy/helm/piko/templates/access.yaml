@@ -88,6 +88,10 @@ spec:
             - type: RegularExpression
               name: Upgrade
               value: (?i)websocket
+        {{- /* Enrolled agents get their tokens here before they open a tunnel. */}}
+        - path:
+            type: Exact
+            value: /piko/v1/enroll
           {{- end }}
         {{- end }}
       {{- with dig "requestTimeout" "0s" $route }}
