@@ -28,9 +28,9 @@ test('every limit in the metrics is either a setting or a known fixed limit', ()
   const fixed = LIMITS.filter((limit) => !settings.has(limit))
   expect(fixed).toEqual([
     'memory',
+    'agent_memory',
     'overload',
     'agent_overload',
-    'agent_memory',
     'open_files',
     'flood',
     'bad_tokens',
