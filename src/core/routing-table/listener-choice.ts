@@ -26,11 +26,12 @@ export function chooseListener(
   for (const target of targets) {
     const { weight, hash } = target
     const rank = getRank(target)
-    if (rank > bestRank || !isUsable(target)) continue
+    if (rank > bestRank) continue
     const unitValue =
       keyHash === undefined ? random() || Number.MIN_VALUE : hashToUnitInterval(keyHash, hash)
     const score = computeScore(unitValue, weight || 1)
-    if (rank === bestRank && score <= bestScore) continue
+    // `isUsable` is costly, so only the few targets that take the lead are checked.
+    if ((rank === bestRank && score <= bestScore) || !isUsable(target)) continue
     bestTarget = target
     bestRank = rank
     bestScore = score

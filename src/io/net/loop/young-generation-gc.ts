@@ -55,6 +55,9 @@ export class YoungGenerationGc {
     growthPercent = SMALL_HEAP_GROWTH_PERCENT,
   } = {}): YoungGenerationGc {
     setFlagsFromString('--expose-gc')
+    // After many long requests, V8 would allocate the objects of all later ones in the old
+    // generation, which makes each about half as costly again.
+    setFlagsFromString('--no-allocation-site-pretenuring')
     const collect = runInNewContext('gc') as GcFunction
     let wasHeapSmall = false
     return new YoungGenerationGc((options) => {
