@@ -44,17 +44,18 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     title: 'Agent',
     capped: 'agent',
     cores: 0.1,
-    userCount: 64,
+    // Fewer users would not fill the agent's batches, and so understate its capacity.
+    userCount: 512,
     createClient: (dial) => new Http2Client(dial, REQUEST),
   },
 }
 
-/** The load as a multiple of the capacity. Each phase settles first, and is then measured. */
+/** The load as a multiple of the capacity. The spikes count from their first second. */
 export const PHASES = [
   { load: 0.5, settleSeconds: 1, seconds: 2 },
   { load: 1, settleSeconds: 2, seconds: 3 },
-  { load: 2, settleSeconds: 9, seconds: 5 },
-  { load: 4, settleSeconds: 3, seconds: 4 },
+  { load: 2, settleSeconds: 0, seconds: 14 },
+  { load: 4, settleSeconds: 0, seconds: 7 },
 ] as const
 const RECOVERY_PHASE = { load: 0.5, settleSeconds: 5, seconds: 2 } as const
 

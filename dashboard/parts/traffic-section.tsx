@@ -39,7 +39,7 @@ export function TrafficSection({
   const { value: traffic, failure } = useTraffic(endpoint)
   const { outcomes: counts, reasons = [] } = traffic ?? {}
   const outcomes = REQUEST_OUTCOMES.filter(
-    (outcome) => outcome !== 'cancelled' || (counts?.['cancelled'] ?? 0) > 0,
+    (outcome) => !['cancelled', 'overloaded'].includes(outcome) || (counts?.[outcome] ?? 0) > 0,
   )
   return (
     <section class="traffic">

@@ -62,6 +62,7 @@ import type { ServiceAddress } from './service/service-address.ts'
 import { TcpListener } from './tcp-listener.ts'
 import { ListenerShutdown } from './listener-shutdown.ts'
 import { UpdateStatusFile } from './update-status-file.ts'
+import { STREAM_QUEUE } from './resume/agent-tunnels.ts'
 
 const TCP_FEATURES = ['connection-per-stream', 'confirms-connections'] as const
 const HTTP_FEATURES = ['connection-id', 'returns-spans', 'reset-codes', 'late-trailers'] as const
@@ -156,7 +157,7 @@ export class Agent implements Reloadable<AgentConfig> {
     this.options = options
     this.isPrimary = workerIndex === 0
     this.logger = logger
-    this.metrics.withLog(logger)
+    this.metrics.withLog(logger).watchQueues('stream', () => [STREAM_QUEUE.queue])
     manageMemory(CLIENT_BUDGET.memory, {
       gc: this.muxSharedState.youngGc,
       metrics: this.metrics,

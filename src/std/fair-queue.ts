@@ -1,87 +1,96 @@
+import { LinkedList, type ListNode } from './linked-list.ts'
+
+/** An item's position in a FairQueue. */
+export interface Ticket<Item> {
+  readonly lane: ListNode<Lane<Item>>
+  readonly node: ListNode<Item>
+}
+
+/** The items with one key, oldest first. */
+interface Lane<Item> {
+  readonly key: string
+  readonly items: LinkedList<Item>
+}
+
 /**
- * A fair queue: one FIFO queue per client, served round-robin.
+ * A fair queue: one lane for each key, such as a client address, served round-robin.
  *
- *     a: ▢▢▢▢▢▢        next() takes one item from each client in rotation.
- *     b: ▢             add() at the size limit drops the newest item of the longest queue,
- *     c: ▢▢            which may be the item that is being added.
- *
- * A single client may use the whole capacity, but cannot keep other clients out.
+ *     a: ▢▢▢▢▢▢        next() takes one item from each lane in rotation.
+ *     b: ▢             evictAbove() drops the newest item of the longest lane, so a client may use
+ *     c: ▢▢            the whole capacity, but cannot keep other clients out.
  */
 export class FairQueue<Item> {
-  private readonly itemsMax: number
-  /** Each client's items. The map's order is the round-robin order, and no queue is empty. */
-  private readonly queues = new Map<string, Item[]>()
-  private count = 0
+  size = 0
+  /** The non-empty lanes, in the order of their turns. */
+  private readonly lanes = new LinkedList<Lane<Item>>()
+  private readonly lanesByKey = new Map<string, ListNode<Lane<Item>>>()
 
-  constructor(itemsMax: number) {
-    this.itemsMax = itemsMax
-  }
-
-  get size(): number {
-    return this.count
-  }
-
-  /** Adds an item. If the queue was full, returns the item that was dropped. */
-  add(client: string, item: Item): Item | undefined {
-    const queue = this.queues.get(client)
-    let droppedItem: Item | undefined
-    if (this.count >= this.itemsMax) {
-      const longestQueue = this.findLongestQueue()
-      if (longestQueue === undefined || longestQueue.length <= (queue?.length ?? 0) + 1) return item
-      droppedItem = longestQueue.pop()
-      this.count -= 1
+  /** With `isUrgent`, a new lane gets the next turn instead of the last. */
+  add(key: string, item: Item, isUrgent = false): Ticket<Item> {
+    let lane = this.lanesByKey.get(key)
+    if (lane === undefined) {
+      lane = this.lanes[isUrgent ? 'unshift' : 'push']({ key, items: new LinkedList() })
+      this.lanesByKey.set(key, lane)
     }
-    if (queue === undefined) this.queues.set(client, [item])
-    else queue.push(item)
-    this.count += 1
-    return droppedItem
+    this.size += 1
+    return { lane, node: lane.value.items.push(item) }
   }
 
-  /** Returns the client's oldest item without removing it. */
-  peek(client: string): Item | undefined {
-    return this.queues.get(client)?.[0]
+  /** Removes and returns an item if the queue is too long. In a tie, that is the `added` one. */
+  evictAbove(sizeMax: number, added: Ticket<Item>): Item | undefined {
+    if (this.size <= sizeMax) return undefined
+    const lane = this.findLane(added.lane, 'longest')
+    const node = lane.value.items.last as ListNode<Item>
+    this.remove({ lane, node })
+    return node.value
   }
 
-  /** Removes and returns the oldest item of the next client in round-robin order. */
-  next(): Item | undefined {
-    const [firstEntry] = this.queues
-    return firstEntry && this.dequeue(...firstEntry)
+  /** Returns the oldest item with this key, without removing it. */
+  peek(key: string): Item | undefined {
+    return this.lanesByKey.get(key)?.value.items.first?.value
   }
 
-  /** Removes and returns the oldest item of the client with the shortest queue. */
+  /** Whether the key has at least an equal share of `size` items. A key without items never has. */
+  hasShare(key: string, size: number): boolean {
+    return (this.lanesByKey.get(key)?.value.items.size ?? 0) * this.lanes.size >= size
+  }
+
+  /** Removes and returns the first (oldest) or last item of the lane whose turn it is. */
+  next(end: 'first' | 'last' = 'first'): Item | undefined {
+    return this.lanes.first && this.take(this.lanes.first, end)
+  }
+
+  /** Removes and returns the oldest item of the shortest lane. */
   nextFromShortest(): Item | undefined {
-    let shortestEntry: [string, Item[]] | undefined
-    for (const entry of this.queues) {
-      if (shortestEntry === undefined || entry[1].length < shortestEntry[1].length)
-        shortestEntry = entry
-    }
-    return shortestEntry && this.dequeue(...shortestEntry)
+    return this.lanes.first && this.take(this.findLane(this.lanes.first, 'shortest'), 'first')
   }
 
   /** Removes an item, if it is still queued. */
-  remove(client: string, item: Item): void {
-    const queue = this.queues.get(client)
-    const index = queue?.indexOf(item) ?? -1
-    if (queue === undefined || index < 0) return
-    queue.splice(index, 1)
-    this.count -= 1
-    if (queue.length === 0) this.queues.delete(client)
+  remove(ticket: Ticket<Item> | undefined): void {
+    if (ticket?.lane.value.items.remove(ticket.node) !== true) return
+    const { lane } = ticket
+    this.size -= 1
+    if (lane.value.items.size > 0) return
+    this.lanes.remove(lane)
+    this.lanesByKey.delete(lane.value.key)
   }
 
-  /** Takes the client's oldest item, and moves the client to the end of the rotation. */
-  private dequeue(client: string, queue: Item[]): Item | undefined {
-    const item = queue.shift()
-    this.count -= 1
-    this.queues.delete(client)
-    if (queue.length > 0) this.queues.set(client, queue)
-    return item
+  private take(lane: ListNode<Lane<Item>>, end: 'first' | 'last'): Item {
+    const node = lane.value.items[end] as ListNode<Item>
+    this.lanes.moveToEnd(lane)
+    this.remove({ lane, node })
+    return node.value
   }
 
-  private findLongestQueue(): Item[] | undefined {
-    let longestQueue: Item[] | undefined
-    for (const queue of this.queues.values()) {
-      if (queue.length > (longestQueue?.length ?? 0)) longestQueue = queue
+  private findLane(
+    preferred: ListNode<Lane<Item>>,
+    kind: 'longest' | 'shortest',
+  ): ListNode<Lane<Item>> {
+    let best = preferred
+    for (let lane = this.lanes.first; lane !== undefined; lane = lane.next) {
+      const difference = lane.value.items.size - best.value.items.size
+      if (kind === 'longest' ? difference > 0 : difference < 0) best = lane
     }
-    return longestQueue
+    return best
   }
 }

@@ -46,3 +46,25 @@ test('IdMap: entries whose IDs collide in the same slot can be deleted in any or
   map.delete(128)
   expect(map.get(256)).toEqual({ id: 256 })
 })
+
+test.each([100, 10_000])(
+  'IdMap: a stream reads few IDs, beside %i short and long-lived ones',
+  (count) => {
+    const map = new IdMap()
+    let readCount = 0
+    const add = (index) =>
+      map.add({
+        get id() {
+          readCount += 1
+          return 2 * index
+        },
+      })
+    for (let i = 0; i < 2 * count; i++) add(i)
+    readCount = 0
+    for (let i = count; i < count + 50_000; i++) {
+      map.delete(2 * i)
+      add(i + count)
+    }
+    expect(readCount / 50_000).toBeLessThan(6)
+  },
+)

@@ -12,26 +12,33 @@ export class LinkedList<Value> {
   last: ListNode<Value> | undefined
 
   push(value: Value): ListNode<Value> {
-    const node = { value, previous: this.last, next: undefined }
-    this.link(node.previous, node)
-    this.link(node, undefined)
-    this.size += 1
-    return node
+    return this.insert({ value, previous: this.last, next: undefined })
   }
 
   unshift(value: Value): ListNode<Value> {
-    const node = { value, previous: undefined, next: this.first }
-    this.link(node, node.next)
-    this.link(undefined, node)
-    this.size += 1
-    return node
+    return this.insert({ value, previous: undefined, next: this.first })
   }
 
-  /** `node` must be in this list. */
-  remove(node: ListNode<Value>): void {
+  moveToEnd(node: ListNode<Value>): void {
+    this.remove(node)
+    node.previous = this.last
+    this.insert(node)
+  }
+
+  /** `node` must be from this list. Returns false if it was already removed. */
+  remove(node: ListNode<Value>): boolean {
+    if (node.previous === undefined && node !== this.first) return false
     this.link(node.previous, node.next)
     node.previous = node.next = undefined
     this.size -= 1
+    return true
+  }
+
+  private insert(node: ListNode<Value>): ListNode<Value> {
+    this.link(node.previous, node)
+    this.link(node, node.next)
+    this.size += 1
+    return node
   }
 
   private link(previous: ListNode<Value> | undefined, next: ListNode<Value> | undefined): void {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { ABANDON_MS_MIN, OVERLOAD_HOLD_MS, OverloadQueue } from './overload-queue.ts'
+import { OVERLOAD_WAIT_MS, OverloadQueue } from './overload-queue.ts'
 
 /**
  * Simulates 20 s of a server that takes one item per millisecond, and needs 20 ms more to answer.
@@ -46,26 +46,32 @@ test.each([
 })
 
 test.each([
-  ['a client left at once', ABANDON_MS_MIN - 1, 0, 'bcd'],
-  ['a client gave up', ABANDON_MS_MIN, 0, 'dcb'],
-  ['clients have stopped giving up', ABANDON_MS_MIN, OVERLOAD_HOLD_MS, 'bcd'],
-])('OverloadQueue: the order after %s', (_, leftAtMs, laterMs, expected) => {
+  ['in order', OVERLOAD_WAIT_MS - 1, 'abcdef'],
+  ['the newest first, and the oldest at every third turn', OVERLOAD_WAIT_MS, 'afebdc'],
+])('OverloadQueue: serves %s, after a wait of %i ms', (_, waitMs, expected) => {
   const queue = new OverloadQueue()
-  const [first] = ['a', 'b', 'c', 'd'].map((item) => queue.add(item, [''], 0))
-  queue.abandon(first, leftAtMs)
-  queue.remove(first)
-  const items = Array.from({ length: queue.size }, () => queue.take(leftAtMs + laterMs))
-  expect(items.join('')).toBe(expected)
+  for (const item of 'abcdef') queue.add(item, [''], 0)
+  expect(Array.from({ length: queue.size }, () => queue.take(waitMs)).join('')).toBe(expected)
 })
 
-test('OverloadQueue: a patient client is served, although newer items keep arriving', () => {
+test('OverloadQueue: closed-loop clients wait at most three times as long as in order', () => {
+  const queue = new OverloadQueue()
+  for (let i = 0; i < 1_000; i++) queue.add(i, ['', ''], 0)
+  const waits = Array.from({ length: 20_000 }, (_, nowMs) => {
+    queue.add(queue.take(nowMs), ['', ''], nowMs)
+    return queue.getWaitMs(nowMs)
+  })
+  expect(Math.max(...waits)).toBeLessThanOrEqual(3_000)
+})
+
+test('OverloadQueue: a client is served once it has outlasted those that give up', () => {
   const queue = new OverloadQueue()
   queue.add('patient', [''], 0)
-  const taken = Array.from({ length: 60 }, (_, i) => {
-    const nowMs = 100 * i
-    queue.abandon(queue.add('gone', [''], nowMs - ABANDON_MS_MIN), nowMs)
+  const taken = Array.from({ length: 30 }, (_, i) => {
+    const nowMs = 1_000 + 100 * i
+    queue.abandon(queue.add('gone', [''], nowMs - 2_000), nowMs)
     queue.add('new', [''], nowMs)
     return queue.take(nowMs)
   })
-  expect(taken.indexOf('patient')).toBeGreaterThanOrEqual(50)
+  expect(taken.indexOf('patient')).toBe(15)
 })

@@ -1,36 +1,25 @@
+import { FairQueue, type Ticket } from './fair-queue.ts'
 import { LinkedList, type ListNode } from './linked-list.ts'
 
-/** A client that leaves sooner than this did not leave because of the queue. */
-export const ABANDON_MS_MIN = 250
+/** The definition of overload, for every queue: its oldest item has waited this long. */
+export const OVERLOAD_WAIT_MS = 250
 
-/** How long a queue counts as overloaded after a client gave up. */
-export const OVERLOAD_HOLD_MS = 1_000
-
-/** Items that have waited this long get every PATIENT_TURN-th turn, so that they cannot starve. */
-const PATIENT_MS = 5_000
-const PATIENT_TURN = 7
+/** During overload, the oldest item gets one turn in this many, so that it cannot starve. */
+const OLDEST_TURN = 3
 
 /** An item's place in an OverloadQueue. */
 export interface QueueEntry<Item> {
   readonly item: Item
   readonly addedAtMs: number
-  /** Empty once the item has left the queue. */
-  readonly places: { readonly lane: Lane<Item>; readonly node: ListNode<QueueEntry<Item>> }[]
-}
-
-/** The entries with one key, oldest first. */
-interface Lane<Item> {
-  readonly key: string
-  readonly entries: LinkedList<QueueEntry<Item>>
-  readonly rotation?: Rotation<Item>
+  node: ListNode<QueueEntry<Item>> | undefined
+  tickets: readonly Ticket<QueueEntry<Item>>[] | undefined
 }
 
 /**
  * The queue policy for all work that waits for CPU time.
  *
- * Items are served in order for as long as their clients keep waiting, so a burst is never mistaken
- * for overload. Once clients give up, the oldest items are about to be abandoned too, and serving
- * them would help nobody. The newest are then served first (Maurer, "Fail at Scale", 2015).
+ * Items are served in order until the queue is overloaded. Then the newest go first, because the
+ * oldest may be about to time out (Maurer, "Fail at Scale", 2015).
  *
  *     a: ▢▢▢▢▢▢      Keys, such as client addresses, take turns. If items have two kinds of key,
  *     b: ▢           the kinds take turns too. An item is then served soon if either of its keys
@@ -39,105 +28,70 @@ interface Lane<Item> {
  * The queue refuses nothing. Its owner limits its length and the wait.
  */
 export class OverloadQueue<Item> {
-  private readonly all: Lane<Item> = { key: '', entries: new LinkedList() }
-  private readonly rotations: Rotation<Item>[] = []
-  private overloadedUntilMs = Number.NEGATIVE_INFINITY
+  private readonly all = new LinkedList<QueueEntry<Item>>()
+  /** The same entries, in a queue for each kind of key. */
+  private readonly queues: FairQueue<QueueEntry<Item>>[] = []
+  /** How long the last client that gave up had waited. */
+  private gaveUpAfterMs = 0
   private turn = 0
 
   get size(): number {
-    return this.all.entries.size
+    return this.all.size
   }
 
   get oldest(): QueueEntry<Item> | undefined {
-    return this.all.entries.first?.value
+    return this.all.first?.value
+  }
+
+  /** Returns how long the oldest item has waited. */
+  getWaitMs(nowMs: number): number {
+    return nowMs - (this.oldest?.addedAtMs ?? nowMs)
+  }
+
+  /** If each key has its share of `size` items, returns the oldest item with the first key. */
+  peekIfFull(keys: readonly string[], size: number): Item | undefined {
+    const isFull = keys.every((key, i) => this.queues[i]?.hasShare(key, size))
+    return isFull ? this.queues[0]?.peek(keys[0] as string)?.item : undefined
   }
 
   /** All items must have the same number of keys. Without keys, the queue is strictly FIFO. */
   add(item: Item, keys: readonly string[], nowMs: number): QueueEntry<Item> {
-    const entry: QueueEntry<Item> = { item, addedAtMs: nowMs, places: [] }
-    entry.places.push({ lane: this.all, node: this.all.entries.push(entry) })
-    for (let i = 0; i < keys.length; i++) {
-      const rotation = (this.rotations[i] ??= new Rotation())
-      const lane = rotation.getLane(keys[i] as string, nowMs < this.overloadedUntilMs)
-      entry.places.push({ lane, node: lane.entries.push(entry) })
-    }
+    if (this.size === 0) this.gaveUpAfterMs = 0
+    // During overload a new lane goes first, or thousands of keys would make the queue FIFO.
+    const isUrgent = this.getWaitMs(nowMs) >= OVERLOAD_WAIT_MS
+    const entry: QueueEntry<Item> = { item, addedAtMs: nowMs, node: undefined, tickets: undefined }
+    entry.node = this.all.push(entry)
+    entry.tickets = keys.map((key, i) =>
+      (this.queues[i] ??= new FairQueue()).add(key, entry, isUrgent),
+    )
     return entry
   }
 
-  /** Whether the queue has `size` items, and each of these keys has its fair share of them. */
-  hasFairShare(keys: readonly string[], size: number): boolean {
-    return this.size >= size && keys.every((key, i) => this.rotations[i]?.hasFairShare(key, size))
-  }
-
   take(nowMs: number): Item | undefined {
-    const { oldest, rotations } = this
-    if (oldest === undefined) return undefined
+    const { queues } = this
+    const waitMs = this.getWaitMs(nowMs)
     const turn = this.turn++
-    const isPatientTurn = turn % PATIENT_TURN === 0 && nowMs - oldest.addedAtMs >= PATIENT_MS
-    const isFifo = isPatientTurn || rotations.length === 0
-    const lane = isFifo ? undefined : rotations[turn % rotations.length]?.advance()
-    const node = nowMs < this.overloadedUntilMs ? lane?.entries.last : lane?.entries.first
-    const entry = node?.value ?? oldest
-    this.remove(entry)
-    return entry.item
+    // The turn would be wasted on a client that is about to give up like the last one.
+    const isOldestTurn = turn % OLDEST_TURN === 0 && waitMs >= this.gaveUpAfterMs + OVERLOAD_WAIT_MS
+    const end = waitMs >= OVERLOAD_WAIT_MS ? 'last' : 'first'
+    const entry =
+      isOldestTurn || queues.length === 0 ? this.oldest : queues[turn % queues.length]?.next(end)
+    if (entry !== undefined) this.remove(entry)
+    return entry?.item
   }
 
-  /**
-   * Removes an item that will not be served, because its client gave up or it was refused. The item
-   * may have been taken already. Returns whether the loss shows that the queue is overloaded.
-   */
+  /** Removes an item whose client gave up. Returns whether its wait amounts to overload. */
   abandon(entry: QueueEntry<Item>, nowMs: number): boolean {
     this.remove(entry)
-    if (nowMs - entry.addedAtMs < ABANDON_MS_MIN) return false
-    this.markOverloaded(nowMs)
+    if (nowMs - entry.addedAtMs < OVERLOAD_WAIT_MS) return false
+    this.gaveUpAfterMs = nowMs - entry.addedAtMs
     return true
   }
 
-  /** For an owner that cannot see whether clients give up. */
-  markOverloaded(nowMs: number): void {
-    this.overloadedUntilMs = nowMs + OVERLOAD_HOLD_MS
-  }
-
   /** Removes an item, if it is still queued. */
-  remove({ places }: QueueEntry<Item>): void {
-    for (const { lane, node } of places) {
-      lane.entries.remove(node)
-      if (lane.entries.first === undefined) lane.rotation?.removeLane(lane.key)
-    }
-    places.length = 0
-  }
-}
-
-/** The non-empty lanes of one kind of key, in round-robin order. */
-class Rotation<Item> {
-  private readonly order = new LinkedList<Lane<Item>>()
-  private readonly nodesByKey = new Map<string, ListNode<Lane<Item>>>()
-
-  /** During overload a new lane goes first, or thousands of keys would make the queue FIFO. */
-  getLane(key: string, isOverloaded: boolean): Lane<Item> {
-    const node = this.nodesByKey.get(key)
-    if (node !== undefined) return node.value
-    const lane: Lane<Item> = { key, entries: new LinkedList(), rotation: this }
-    this.nodesByKey.set(key, isOverloaded ? this.order.unshift(lane) : this.order.push(lane))
-    return lane
-  }
-
-  hasFairShare(key: string, size: number): boolean {
-    return (this.nodesByKey.get(key)?.value.entries.size ?? 0) >= Math.floor(size / this.order.size)
-  }
-
-  /** Returns the lane whose turn it is. */
-  advance(): Lane<Item> | undefined {
-    const node = this.order.first
-    if (node?.next !== undefined) {
-      this.order.remove(node)
-      this.nodesByKey.set(node.value.key, this.order.push(node.value))
-    }
-    return node?.value
-  }
-
-  removeLane(key: string): void {
-    this.order.remove(this.nodesByKey.get(key) as ListNode<Lane<Item>>)
-    this.nodesByKey.delete(key)
+  remove(entry: QueueEntry<Item>): void {
+    if (entry.node !== undefined) this.all.remove(entry.node)
+    entry.tickets?.forEach((ticket, i) => this.queues[i]?.remove(ticket))
+    entry.node = entry.tickets = undefined
   }
 }

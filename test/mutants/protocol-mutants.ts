@@ -32,8 +32,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'unanswered-syns-unlimited',
     file: 'src/core/yamux/ack-backlog.ts',
-    search: 'if (this.usedSlots >= this.slotsMax) {',
-    replace: 'if (this.usedSlots > this.slotsMax) {',
+    search: 'if (this.slots.size < this.slotsMax)',
+    replace: 'if (this.slots.size <= this.slotsMax)',
     why: 'Go peers reset streams above their backlog.',
     tests: [SESSION],
   },

@@ -1,3 +1,4 @@
+import { OVERLOAD_WAIT_MS } from '#std/overload-queue.ts'
 import { graphPanel, matrixPanel, tablePanel, mapBoolean } from './panels.ts'
 import { buildPikoDashboard } from './piko-dashboard.ts'
 import { BASELINE, withNodeId, rate, series, sumBy } from './queries.ts'
@@ -138,6 +139,32 @@ const TUNNEL_PANELS = [
   }),
 ]
 
+const OVERLOAD_PANELS = [
+  graphPanel({
+    title: 'Longest wait by queue',
+    description:
+      'A queue is overloaded above the line. The "agent" queue waits for agents, "relay" for ' +
+      "other nodes, and the rest for this node's CPU.",
+    unit: 's',
+    queries: { '{{node_id}} {{queue}}': withNodeId(series('piko_queue_wait_seconds')) },
+    steps: [['transparent'], ['red', OVERLOAD_WAIT_MS / 1_000]],
+  }),
+  graphPanel({
+    title: 'Queue length',
+    description: 'Connections and requests that are waiting in each queue.',
+    unit: 'short',
+    queries: { '{{node_id}} {{queue}}': withNodeId(series('piko_queue_length')) },
+  }),
+  graphPanel({
+    title: 'Listen backlog',
+    description:
+      'How many new connections may wait in the kernel. A node lowers this limit while TLS ' +
+      'clients connect faster than it can accept them.',
+    unit: 'short',
+    queries: perNode(series('piko_listen_backlog_length')),
+  }),
+]
+
 const PROCESS_PANELS = [
   graphPanel({
     title: 'Event loop utilization',
@@ -242,6 +269,7 @@ export const nodes = buildPikoDashboard({
   rows: {
     '': CLUSTER_PANELS,
     'Tunnels and relays': TUNNEL_PANELS,
+    Overload: OVERLOAD_PANELS,
     Processes: PROCESS_PANELS,
     Gossip: GOSSIP_PANELS,
   },

@@ -22,6 +22,7 @@ const OUTCOME_COLORS = {
   service_error: 'semi-dark-orange',
   service_unreachable: 'semi-dark-red',
   no_agent: 'semi-dark-purple',
+  overloaded: 'super-light-red',
   denied: 'semi-dark-blue',
   rate_limited: 'semi-dark-yellow',
   cancelled: 'gray',
@@ -90,8 +91,8 @@ const SUMMARY_PANELS = [
   statPanel({
     title: 'Failed',
     description:
-      'Percentage of requests with the outcome service_error, service_unreachable or no_agent. ' +
-      'Denied, rate-limited and cancelled requests are not failures.',
+      'Percentage of requests with the outcome service_error, service_unreachable, no_agent or ' +
+      'overloaded. Denied, rate-limited and cancelled requests are not failures.',
     unit: 'percentunit',
     queries: {
       failed: `sum(${rate('piko_proxy_outcomes_total', FAILURE_MATCHER)}) / sum(${OUTCOMES_QUERY})`,
@@ -141,7 +142,7 @@ const REQUEST_PANELS = [
     title: 'Requests by outcome',
     description:
       "Completed requests and opened connections. service_error is a service's own 5xx. " +
-      'Only service_error, service_unreachable and no_agent are failures.',
+      'Only service_error, service_unreachable, no_agent and overloaded are failures.',
     unit: 'reqps',
     queries: { '{{outcome}}': sumBy('outcome', OUTCOMES_QUERY) },
     isStacked: true,

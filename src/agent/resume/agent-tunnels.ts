@@ -18,7 +18,7 @@ import type { Stream } from '#core/yamux/stream.ts'
 import { ResumeTable } from './resume-table.ts'
 
 /** All listeners share the process's CPU time. */
-const STREAM_QUEUE = new StreamQueue()
+export const STREAM_QUEUE = new StreamQueue()
 
 export interface AgentTunnelsOptions extends TunnelGroupOptions {
   /** Counts resumes. Undefined turns resumption off. */

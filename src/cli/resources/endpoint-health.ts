@@ -6,6 +6,7 @@ import type {
 } from '#server/features/traffic/traffic-operations.ts'
 import {
   formatOutcome,
+  isDegraded,
   shortenReason,
   type OutcomeCounts,
   REQUEST_OUTCOMES,
@@ -64,6 +65,7 @@ export interface Health {
 export function formatHealth({ health }: Health): string | undefined {
   if (health === undefined || health.stopped_share === true) return undefined
   if (health.failing) return 'failing'
+  if (isDegraded(health, Date.now())) return 'degraded'
   // Denied requests say nothing about the service.
   return health.outcomes?.['succeeded'] === undefined ? undefined : 'ok'
 }

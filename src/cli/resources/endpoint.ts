@@ -118,7 +118,7 @@ export const COMMANDS: readonly Command[] = [
     summary: 'List endpoints and their recent errors',
     description:
       'The counts cover the last 15 minutes. FAILED is the sum of the outcomes service error, ' +
-      'service unreachable and no agent.',
+      'service unreachable, no agent and overloaded.',
     examples: ['', '-o json', '--state gone --search device-'],
     flags: section({
       search: searchFilter,

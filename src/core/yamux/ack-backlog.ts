@@ -1,19 +1,16 @@
-import { OverloadQueue, type QueueEntry } from '#std/overload-queue.ts'
+import { LinkedList, type ListNode } from '#std/linked-list.ts'
+import { OVERLOAD_WAIT_MS, OverloadQueue, type QueueEntry } from '#std/overload-queue.ts'
 
 /** A stream that is waiting to send its SYN. */
 export interface StreamOpener {
   readonly client: string
   /** Set by the backlog if the stream had to wait, until the peer acknowledges it. */
   backlogEntry: QueueEntry<StreamOpener> | undefined
+  /** Set by the backlog while the SYN is unacknowledged. Holds the time when it was sent. */
+  slot: ListNode<number> | undefined
   /** Called when the SYN backlog has a free slot. The stream should claim the slot immediately. */
   openNow(): void
 }
-
-/** An ACK is late if it takes this much longer than a round trip. */
-const ACK_DELAY_MS_MAX = 300
-
-/** After a late ACK, the peer counts as busy with this many SYNs, and then with slowly more. */
-const BUSY_SLOTS = { initial: 8, perMs: 1 / 50 } as const
 
 /**
  * Limits the number of unacknowledged SYNs. Go peers reset streams beyond their accept backlog, and
@@ -24,56 +21,65 @@ const BUSY_SLOTS = { initial: 8, perMs: 1 / 50 } as const
  */
 export class AckBacklog {
   private readonly slotsMax: number
+  private readonly link: { readonly nowMs: number; readonly minRttMs: number }
+  private readonly slots = new LinkedList<number>()
   /** Most sessions never need one. */
   private queue: OverloadQueue<StreamOpener> | undefined
-  private usedSlots = 0
-  /** One stream at a time measures how long ACKs take. */
-  private timedOpener: StreamOpener | undefined
-  private timedSinceMs = Number.NEGATIVE_INFINITY
-  private lastLateAtMs = Number.NEGATIVE_INFINITY
+  /** How many SYNs make the peer busy. As in TCP slow start: 1 after a late ACK, plus 1 per ACK. */
+  private window = Infinity
+  private lastAckAtMs = -Infinity
 
-  constructor(slotsMax: number) {
+  constructor(slotsMax: number, link: AckBacklog['link']) {
     this.slotsMax = slotsMax
+    this.link = link
   }
 
-  /** Whether new streams would wait for the peer. */
-  isBusy(link: { readonly nowMs: number; readonly rttMs: number }): boolean {
-    if (this.usedSlots < BUSY_SLOTS.initial) return false
-    const { nowMs } = link
-    const waitedMs = this.timedOpener === undefined ? 0 : nowMs - this.timedSinceMs
-    if (waitedMs > ACK_DELAY_MS_MAX && waitedMs > ACK_DELAY_MS_MAX + link.rttMs)
-      this.lastLateAtMs = nowMs
-    const busySlots = BUSY_SLOTS.initial + (nowMs - this.lastLateAtMs) * BUSY_SLOTS.perMs
-    const queuedMs = nowMs - (this.queue?.oldest?.addedAtMs ?? nowMs)
-    return this.usedSlots >= busySlots || queuedMs > ACK_DELAY_MS_MAX
+  /** The number of streams that wait for a slot or for their ACK. */
+  get size(): number {
+    return this.slots.size + (this.queue?.size ?? 0)
+  }
+
+  /** Whether new streams should go to another peer, if there is one. */
+  get isBusy(): boolean {
+    return this.slots.size >= this.window || this.getWaitMs(this.link.nowMs) >= OVERLOAD_WAIT_MS
+  }
+
+  /** Returns the longest wait for a slot or for an ACK, less the round trip. */
+  getWaitMs(nowMs: number): number {
+    const ackWaitMs = nowMs - (this.slots.first?.value ?? nowMs)
+    return Math.max(0, Math.max(ackWaitMs, this.queue?.getWaitMs(nowMs) ?? 0) - this.link.minRttMs)
+  }
+
+  /** Whether the stream has waited long, and for other streams rather than for a broken link. */
+  isOverdue({ backlogEntry, slot }: StreamOpener): boolean {
+    if (backlogEntry !== undefined) return this.isLate(backlogEntry.addedAtMs)
+    return slot !== undefined && slot.value < this.lastAckAtMs && this.isLate(slot.value)
   }
 
   /** Takes a slot. If none is free, queues `opener` and returns false. */
-  acquireSlot(opener: StreamOpener, clock: { readonly nowMs: number }): boolean {
-    if (this.usedSlots >= this.slotsMax) {
-      this.queue ??= new OverloadQueue()
-      opener.backlogEntry ??= this.queue.add(opener, [opener.client], clock.nowMs)
-      return false
-    }
-    this.usedSlots += 1
-    if (this.timedOpener === undefined) {
-      this.timedOpener = opener
-      this.timedSinceMs = clock.nowMs
-    }
-    return true
+  acquireSlot(opener: StreamOpener): boolean {
+    if (this.slots.size < this.slotsMax) opener.slot ??= this.slots.push(this.link.nowMs)
+    if (opener.slot !== undefined) return true
+    this.queue ??= new OverloadQueue()
+    opener.backlogEntry ??= this.queue.add(opener, [opener.client], this.link.nowMs)
+    return false
   }
 
-  release(opener: StreamOpener, clock: { readonly nowMs: number }): void {
-    this.usedSlots -= 1
-    opener.backlogEntry = undefined
-    if (opener === this.timedOpener) this.timedOpener = undefined
-    const { queue } = this
+  release(opener: StreamOpener, event: 'acknowledged' | 'closed'): void {
+    const { slots, queue, link } = this
+    const { slot, backlogEntry } = opener
+    opener.slot = opener.backlogEntry = undefined
+    if (event === 'acknowledged') this.lastAckAtMs = link.nowMs
+    else if (backlogEntry !== undefined) queue?.abandon(backlogEntry, link.nowMs - link.minRttMs)
+    if (slot === undefined) return
+    slots.remove(slot)
+    this.window = this.isLate(slot.value) ? 1 : this.window + 1
     if (queue === undefined) return
-    while (queue.size > 0 && this.usedSlots < this.slotsMax) queue.take(clock.nowMs)?.openNow()
+    while (queue.size > 0 && slots.size < this.slotsMax)
+      queue.take(link.nowMs - link.minRttMs)?.openNow()
   }
 
-  /** Call when a stream closes. Returns whether its client gave up waiting for the peer. */
-  abandon({ backlogEntry }: StreamOpener, clock: { readonly nowMs: number }): boolean {
-    return backlogEntry !== undefined && this.queue?.abandon(backlogEntry, clock.nowMs) === true
+  private isLate(sinceMs: number): boolean {
+    return this.link.nowMs - sinceMs >= OVERLOAD_WAIT_MS + this.link.minRttMs
   }
 }

@@ -86,6 +86,8 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
   isQueueCharged = true
   isAckDeferred = false
   backlogEntry: StreamOpener['backlogEntry']
+  slot: StreamOpener['slot']
+  nextInBucket: MuxStream | undefined
   verifiedCaller: string | undefined
   lastProgressAtMs = 0
   private readonly host: StreamOwner
@@ -99,7 +101,6 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
   private coalescer: ChunkCoalescer | undefined
   /** Created when written bytes first have to wait. */
   private queueCharge: QueueCharge | undefined
-  private hasSlot = false
   private hasConfirmed = false
   /** Set by `finish`: FIN follows the written bytes, and received bytes are dropped. */
   private isFinishing = false
@@ -169,8 +170,9 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
     return this.state === 'idle'
   }
 
-  get isBacklogged(): boolean {
-    return this.isIdle && this.backlogEntry !== undefined
+  get overdue(): Stream['overdue'] {
+    if (!this.host.ackBacklog.isOverdue(this)) return undefined
+    return this.isIdle ? 'unsent' : 'unacknowledged'
   }
 
   // Stream: called by the consumer.
@@ -267,7 +269,7 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
     this.transition('answered')
     this.deadlineMs = Infinity
     this.renewHalfCloseTimeout()
-    this.releaseSlot()
+    this.host.ackBacklog.release(this, 'acknowledged')
     this.handler?.opened?.()
   }
 
@@ -336,7 +338,7 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
   onPeerRst(hasAck: boolean, reason: number, text?: string): void {
     this.flushCoalesced()
     if (this.isClosed) return
-    const wasAccepted = hasAck || !this.hasSlot
+    const wasAccepted = hasAck || this.slot === undefined
     const code = wasAccepted ? this.toErrorCode(reason) : 'refused'
     const hasCode = code === 'reset' && reason >= RESET_CODE_BASE && reason < 2 * RESET_CODE_BASE
     const resetCode = hasCode ? reason - RESET_CODE_BASE : undefined
@@ -531,14 +533,7 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
     if (this.deadlineMs === Infinity) {
       this.deadlineMs = this.host.nowMs + this.host.config.openTimeoutMs
     }
-    this.hasSlot ||= this.host.ackBacklog.acquireSlot(this, this.host)
-    return this.hasSlot
-  }
-
-  private releaseSlot(): void {
-    if (!this.hasSlot) return
-    this.hasSlot = false
-    this.host.ackBacklog.release(this, this.host)
+    return this.host.ackBacklog.acquireSlot(this)
   }
 
   /**
@@ -571,7 +566,7 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
     this.host.trackBuffered(-this.chargedBytes)
     if (this.receiveWindow.grownBytes > 0) this.host.growWindow(-this.receiveWindow.grownBytes)
     this.host.remove(this.id, this.isFinished)
-    if (this.host.ackBacklog.abandon(this, this.host)) this.host.writer.onPeerOverloaded?.()
-    this.releaseSlot()
+    if (this.host.ackBacklog.isOverdue(this)) this.host.writer.onPeerOverloaded?.()
+    this.host.ackBacklog.release(this, 'closed')
   }
 }

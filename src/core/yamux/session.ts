@@ -1,3 +1,4 @@
+import type { AckBacklog } from './ack-backlog.ts'
 import { assert } from '#std/assert.ts'
 import type { SessionConfig } from './config.ts'
 import { FrameDecoder } from './decoder.ts'
@@ -153,9 +154,9 @@ export class Session {
     return this.streams.isFull
   }
 
-  /** Whether the peer is behind with accepting new streams. */
-  get isPeerBusy(): boolean {
-    return this.streams.ackBacklog.isBusy(this.streams)
+  /** The new streams that the peer has yet to accept. */
+  get backlog(): Pick<AckBacklog, 'size' | 'getWaitMs' | 'isBusy'> {
+    return this.streams.ackBacklog
   }
 
   /** True if `open` would currently return a stream. */

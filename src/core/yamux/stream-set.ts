@@ -35,7 +35,7 @@ export class StreamSet implements StreamOwner, InFlightLimitOwner, BufferHolderS
     this.config = config
     this.writer = writer
     this.nowMs = nowMs
-    this.ackBacklog = new AckBacklog(config.unackedStreamsMax)
+    this.ackBacklog = new AckBacklog(config.unackedStreamsMax, this)
     this.inFlightLimit = new InFlightLimit(this, config.initialInFlightBytes)
     this.scheduler = new SendScheduler(this.inFlightLimit, config.writeStallTimeoutMs)
     this.nextId = config.role === 'client' ? 1 : 2
@@ -117,6 +117,11 @@ export class StreamSet implements StreamOwner, InFlightLimitOwner, BufferHolderS
 
   get rttMs(): number {
     return this.inFlightLimit.windowRttMs
+  }
+
+  /** Unlike `rttMs`, this does not grow when the peer is short of CPU. */
+  get minRttMs(): number {
+    return Math.min(this.rttMs, this.inFlightLimit.pings.minRttMs)
   }
 
   get windowBytesMax(): number {

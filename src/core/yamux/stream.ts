@@ -45,8 +45,8 @@ export interface Stream {
   isAckDeferred?: boolean
   acknowledge?(): void
 
-  /** Whether nothing was sent yet, because the peer is slow to acknowledge earlier streams. */
-  readonly isBacklogged?: boolean
+  /** Set if the stream is waiting for an overloaded peer to accept it. */
+  readonly overdue?: 'unsent' | 'unacknowledged' | undefined
 
   /** On a path, calls the peer's `onUnresponsive` to report that an earlier hop is silent. */
   reportUnresponsive?(): void

@@ -40,12 +40,18 @@ export interface ReloadState {
 /** The value of a gauge at scrape time: one number, or one sample per combination of labels. */
 export type GaugeReading = number | readonly Sample[]
 
+export interface WatchedQueue {
+  readonly size: number
+  getWaitMs(nowMs: number): number
+}
+
 /**
  * A program's metrics registry. Recording only updates plain numbers; names, labels and text are
  * assembled at scrape time.
  */
 export class Metrics {
   private readonly registry = new Registry()
+  private readonly queueListers = new Map<string, () => readonly WatchedQueue[]>()
   private hasExemplars = false
   private mergedMetrics: MergedMetrics | undefined
 
@@ -178,6 +184,20 @@ export class Metrics {
       return typeof reading === 'number' ? [{ labels: {}, value: reading }] : reading
     }
     this.register({ name, help, type: 'gauge', aggregator }, readSamples)
+  }
+
+  /** Reports queues in the overload gauges. The listed queues count as one. */
+  watchQueues(name: string, list: () => readonly WatchedQueue[]): void {
+    const listers = this.queueListers
+    const read = (add: (value: number, queue: WatchedQueue) => number) => (): GaugeReading =>
+      Array.from(listers, ([queue, all]) => ({ labels: { queue }, value: all().reduce(add, 0) }))
+    if (listers.size === 0) {
+      const readLength = read((sum, { size }) => sum + size)
+      const readWait = read((max, queue) => Math.max(max, queue.getWaitMs(performance.now()) / 1e3))
+      this.gauge('piko_queue_length', 'Connections or requests that are waiting.', readLength)
+      this.gauge('piko_queue_wait_seconds', 'How long the oldest item has waited.', readWait, 'max')
+    }
+    listers.set(name, list)
   }
 
   /** Renders all metrics in the format requested by the scraper's `Accept` header. */

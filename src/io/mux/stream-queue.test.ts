@@ -69,26 +69,29 @@ test('StreamQueue: starts a burst in order and in batches, while its rest waits 
   iterate(2)
   expect(received).toHaveLength(2 * STREAMS_PER_ITERATION)
   expect(agent.session.streamCount).toBe(256 + STREAMS_PER_ITERATION)
-  expect([streams[300].isBacklogged, streams[400].isBacklogged]).toEqual([false, true])
   iterate(20)
   expect(received).toEqual(streams.map((_, i) => String(i)))
 })
 
 test.each([
   ['on the node', 500],
-  ['in the agent', 300],
-])('StreamQueue: the node sends the newest first once a client gives up %s', (_, index) => {
-  const { received, clock, onPeerOverloaded, iterate, sendMany } = setUp()
-  const streams = sendMany(1_000)
-  clock.nowMs = 2_000
-  iterate(2)
-  streams[index].reset()
-  iterate(20)
-  expect(onPeerOverloaded).toHaveBeenCalledOnce()
-  expect(received).toHaveLength(999)
-  expect(received).not.toContain(String(index))
-  expect(received.indexOf('999')).toBeLessThan(received.indexOf('400'))
-})
+  ['in the agent', 200],
+])(
+  'StreamQueue: the node sends the newest first, and reports a client that gives up %s',
+  (_, index) => {
+    const { received, clock, onPeerOverloaded, iterate, sendMany } = setUp()
+    const streams = sendMany(1_000)
+    clock.nowMs = 2_000
+    iterate(2)
+    expect([streams[200].overdue, streams[500].overdue]).toEqual(['unacknowledged', 'unsent'])
+    streams[index].reset()
+    iterate(20)
+    expect(onPeerOverloaded).toHaveBeenCalledOnce()
+    expect(received).toHaveLength(999)
+    expect(received).not.toContain(String(index))
+    expect(received.indexOf('999')).toBeLessThan(received.indexOf('400'))
+  },
+)
 
 test.each([
   ['ends', (stream) => stream.end(), ['a', 'FIN']],
@@ -105,10 +108,25 @@ test.each([
 test('StreamQueue: an agent is busy while its ACKs are late, but not while its service is slow', () => {
   const { node, iterate, sendMany } = setUp()
   sendMany(20)
-  expect(node.session.isPeerBusy).toBe(false)
+  expect(node.session.backlog.isBusy).toBe(false)
   node.session.tick(1_000)
-  expect(node.session.isPeerBusy).toBe(true)
+  expect(node.session.backlog.isBusy).toBe(true)
   iterate(2)
   node.session.tick(20_000)
-  expect([node.session.isPeerBusy, node.session.streamCount]).toEqual([false, 20])
+  expect([node.session.backlog.isBusy, node.session.streamCount]).toEqual([false, 20])
+})
+
+test('StreamQueue: after its clients gave up, an agent gets more streams only as it accepts them', () => {
+  const { node, clock, iterate, sendMany } = setUp()
+  const abandoned = sendMany(20)
+  node.session.tick((clock.nowMs = 2_000))
+  expect(abandoned[0].overdue, 'a silent link is not overload').toBeUndefined()
+  for (const stream of abandoned) stream.reset()
+  const counts = [1, 2, 3].map(() => {
+    while (!node.session.backlog.isBusy) sendMany(1)
+    const { size } = node.session.backlog
+    iterate(2)
+    return size
+  })
+  expect(counts).toEqual([1, 2, 4])
 })

@@ -11,7 +11,7 @@ export const STREAMS_PER_ITERATION = 64
  * streams, so this queue stays short, and the rest of the load waits on the nodes.
  */
 export class StreamQueue {
-  private readonly queue = new PacedQueue((start: () => void) => start(), undefined, {
+  readonly queue = new PacedQueue((start: () => void) => start(), undefined, {
     size: STREAMS_PER_ITERATION,
     gatherMsMax: 0,
   })
@@ -42,7 +42,7 @@ export class StreamQueue {
       onEarlyEnd: start,
       end: () => {},
       drain: () => {},
-      reset: () => void this.queue.abandon(entry),
+      reset: () => void this.queue.abandon(entry, performance.now()),
     })
   }
 }

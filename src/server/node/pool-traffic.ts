@@ -41,6 +41,7 @@ export class PoolTraffic implements Traffic {
     pool.onWorkerRetire(async () => mergedMetrics.update())
     pool.onWorkerExit((id) => mergedMetrics.onProcessExited(id))
     components.metrics.withProcesses(mergedMetrics)
+    components.metrics.watchQueues('worker', () => [pool.dispatcher.queue])
   }
 
   async start(): Promise<void> {

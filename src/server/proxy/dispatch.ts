@@ -130,7 +130,7 @@ export class ProxyDispatcher {
   /** Refuses an HTTP/2 request that RequestQueue would refuse, but before it is validated. */
   shed(socket: Socket, { authority = '', headers }: RequestHead): LocalReply | undefined {
     const { routes, queue } = this.options
-    if (!queue.isLong) return undefined
+    if (!queue.isShedding) return undefined
     const endpointId = headerValue(headers, ENDPOINT_HEADER)
     const destination = { host: authority, endpointId, isRoutedByHost: !endpointId, headers }
     return queue.shedStream(destination, routes.resolveClient(socket, headers).clientIp)
@@ -246,7 +246,7 @@ export class ProxyDispatcher {
       return queue.charge(sinceMs)
     }
     const start = this.decide.bind(this, clientRequest, request, client, forward)
-    queue.add(clientRequest, request, client.clientIp, start)
+    queue.add(clientRequest, request, client, start)
   }
 
   private decide(

@@ -349,7 +349,7 @@ export class ProxyPort {
       resumes: new ClientResumes(this.options),
       timer: this.options.timer,
       queue: new RequestQueue({
-        overload: this.options.overload,
+        ...this.options,
         memory: budget.memory,
         connectionMemory: guard.connectionMemory,
         refusedRequests,

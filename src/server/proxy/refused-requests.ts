@@ -13,11 +13,12 @@ import { peerAddress } from '#io/net/socket/peer-address.ts'
 import type { TrustedProxies } from '../ingress/access/client-address.ts'
 import type { ExceededLimits, Limit } from '../ingress/limits/exceeded-limits.ts'
 import type { PortGuard } from '../ingress/limits/port-guard.ts'
-import { toRejectedRequest } from '../ingress/edge/edge-request.ts'
+import { type EdgeRequest, toRejectedRequest } from '../ingress/edge/edge-request.ts'
 import { isRequestId, type RequestIdGenerator } from '../ingress/edge/request-ids.ts'
 import type { MalformedRequest } from '#io/net/edge/http1-connection.ts'
 import { violationResponse } from '#io/net/edge/violation-response.ts'
 import type { RequestTelemetry } from './request-telemetry.ts'
+import type { Outcome } from './routing/client-exchange.ts'
 
 /** The minimum interval between log lines for one reason. */
 const LOG_INTERVAL_MS = 10_000
@@ -67,18 +68,8 @@ export class RefusedRequests {
     const address = proxies.resolveClient(socket, head.headers).clientIp
     if (status === 431) exceededLimits.record('proxy.http.max_headers', address)
     this.count(error, address, status !== 431)
-    telemetry.finished(telemetry.started(), {
-      request: { ...toRejectedRequest(head), requestId },
-      routeKey: undefined,
-      clientAddress: address,
-      status,
-      responseHeaders: [],
-      requestBytes: 0,
-      responseBytes: 0,
-      attempts: 0,
-      reason: error,
-      cause: 'refused',
-    })
+    const request = { ...toRejectedRequest(head), requestId }
+    telemetry.finished(telemetry.started(), toOutcome(request, address, reply))
     return { ...reply, requestId: requestId.id }
   }
 
@@ -101,10 +92,12 @@ export class RefusedRequests {
     return guard.recordMalformedHead(socket) ? undefined : reply
   }
 
-  /** Counts a refusal for overload. An access log line would take the time that it should save. */
-  recordOverload(address: string): LocalReply {
-    this.count(ERROR_REPLIES.overloaded.error, address, false)
-    return ERROR_REPLIES.overloaded
+  /** Counts a request that RequestQueue refused, or whose client gave up there. */
+  recordOverload(request: EdgeRequest, address: string, isRefused: boolean): void {
+    const reply = ERROR_REPLIES.overloaded
+    if (isRefused) this.count(reply.error, address, false)
+    this.options.exceededLimits.record('overload', address)
+    this.options.telemetry.dropped(toOutcome(request, address, reply))
   }
 
   /** Records a timeout while reading request headers, and returns the error reply. */
@@ -144,5 +137,21 @@ export class RefusedRequests {
     this.lastLoggedAtMs.set(reason, nowMs)
     const { logger } = this.options
     logger.warn('request refused', { reason, 'client-ip': address, total: counter.value })
+  }
+}
+
+function toOutcome(request: EdgeRequest, clientAddress: string, reply: LocalReply): Outcome {
+  return {
+    request,
+    routeKey: undefined,
+    clientAddress,
+    status: reply.status,
+    responseHeaders: [],
+    requestBytes: 0,
+    responseBytes: 0,
+    attempts: 0,
+    reason: reply.error,
+    reply,
+    cause: 'refused',
   }
 }

@@ -8,8 +8,8 @@ test.each([
   ['a forwarding loop', 'denied', ERROR_REPLIES.loop],
   ['an ambiguous host', 'denied', ERROR_REPLIES.ambiguous],
   ['a flood', 'rate_limited', requestError(429, 'flood')],
-  ['an evicted response', 'rate_limited', EVICTED_RESPONSE],
-  ['a full tunnel buffer', 'rate_limited', lostStreamReply(new YamuxError('budget-spent'))],
+  ['an evicted response', 'overloaded', EVICTED_RESPONSE],
+  ['a full tunnel buffer', 'overloaded', lostStreamReply(new YamuxError('budget-spent'))],
   ['a truncated response', 'service_unreachable', TRUNCATED_RESPONSE],
   ['a slow request', 'cancelled', ERROR_REPLIES.requestTimeout],
 ])('%s is %s, even if the response had started', (_name, outcome, reply) => {

@@ -10,6 +10,7 @@ export const REQUEST_OUTCOMES = [
   'service_error',
   'service_unreachable',
   'no_agent',
+  'overloaded',
   'denied',
   'rate_limited',
   'cancelled',
@@ -24,6 +25,7 @@ export const FAILURE_OUTCOMES: readonly RequestOutcome[] = [
   'service_error',
   'service_unreachable',
   'no_agent',
+  'overloaded',
 ]
 
 /** The errors that arise at the far end of a tunnel. On a share, they concern only its owner. */
@@ -68,6 +70,18 @@ export function classifyOutcome({ status, cause, reply }: FinishedRequest): Requ
 
 export function countFailures(counts: OutcomeCounts): number {
   return FAILURE_OUTCOMES.reduce((sum, outcome) => sum + (counts[outcome] ?? 0), 0)
+}
+
+/** Whether at least 1% of an endpoint's requests failed, the latest one within a minute. */
+export function isDegraded(
+  health:
+    | { outcomes?: OutcomeCounts | undefined; last_error?: { time: string } | undefined }
+    | undefined,
+  nowMs: number,
+): boolean {
+  const { outcomes = {}, last_error: error } = health ?? {}
+  const isRecent = error !== undefined && nowMs - Date.parse(error.time) < 60_000
+  return isRecent && 99 * countFailures(outcomes) >= (outcomes.succeeded ?? 0)
 }
 
 /** Returns the display name, such as `service error`. */

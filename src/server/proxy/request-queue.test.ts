@@ -2,18 +2,19 @@ import { EventEmitter, once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { Metrics } from '#io/metrics/metrics.ts'
 import { Http1Connection } from '#io/net/edge/http1-connection.ts'
-import { ERROR_REPLIES } from '#io/net/http/local-reply.ts'
 import { BatchFlusher } from '#io/net/loop/batch-flusher.ts'
 import { LoopQuota } from '#io/net/loop/loop-quota.ts'
 import {
   QUEUE_TIMEOUT_MS,
   RequestQueue,
   REQUESTS_PER_ITERATION,
-  SHORT_LIMIT,
+  SHEDDING,
   START_MS_PER_ITERATION,
 } from './request-queue.ts'
 
+const CLIENT = { clientIp: '192.0.2.1' }
 const REFUSAL = /^HTTP\/1\.1 503 .*Retry-After: 5\r\n.*the node is overloaded/s
 
 /** An HTTP/1.1 server that queues every request until `serve` is called. */
@@ -21,18 +22,20 @@ async function setUp(limitBytes = 2 ** 30) {
   vi.useFakeTimers({ toFake: ['performance'] })
   onTestFinished(() => void vi.useRealTimers())
   const [started, batches, events] = [[], [], new EventEmitter()]
-  const requests = { schedule: (runBatch) => batches.push(runBatch) }
-  const overload = { requests, isSheddingEnabled: true, onOverload: vi.fn() }
+  const overload = { schedule: (runBatch) => batches.push(runBatch), isSheddingEnabled: true }
+  const [metrics, recordOverload] = [new Metrics(), vi.fn()]
   const memory = { limitBytes, bytes: 0, adjustBytes: (count) => (memory.bytes += count) }
   const queue = new RequestQueue({
     overload,
     memory,
     connectionMemory: { getUse: () => undefined },
-    refusedRequests: { recordOverload: () => ERROR_REPLIES.overloaded },
+    refusedRequests: { recordOverload },
+    metrics,
+    accessControl: { reject: (request) => ({ request }) },
   })
   const add = (request) => {
     const { head, response } = request
-    queue.add(request, { ...head, body: 'none', endpointId: head.target[1] }, '192.0.2.1', () => {
+    queue.add(request, { ...head, body: 'none', endpointId: head.target[1] }, CLIENT, () => {
       started.push(head.target)
       response.sendReply({ status: 200, error: '', kind: 'empty' })
     })
@@ -64,7 +67,7 @@ async function setUp(limitBytes = 2 ** 30) {
     expect(memory.bytes).toBe(0)
     return started
   }
-  return { queue, overload, send, serve, batches }
+  return { queue, overload, send, serve, batches, metrics, recordOverload }
 }
 
 test('RequestQueue: admits one batch per iteration, or everything without load shedding', async () => {
@@ -82,15 +85,16 @@ test('RequestQueue: a quiet endpoint does not wait for a busy one', async () => 
 })
 
 test('RequestQueue: skips a client that left, but answers one that only half-closed', async () => {
-  const { send, serve, overload } = await setUp()
+  const { send, serve, recordOverload, metrics } = await setUp()
   const [halfClosed, gone] = [await send('/half-closed'), await send('/gone')]
   vi.advanceTimersByTime(2_000)
+  expect(await metrics.text()).toContain('piko_queue_length{queue="request"} 2')
   halfClosed.client.end()
   gone.client.destroy()
   await new Promise((resolve) => gone.socket.once('close', resolve))
   expect(serve()).toEqual(['/half-closed'])
   expect(await text(halfClosed.client)).toMatch(/^HTTP\/1\.1 200 /)
-  expect(overload.onOverload).toHaveBeenCalledOnce()
+  expect(recordOverload).toHaveBeenCalledOnce()
 })
 
 test.each([
@@ -126,15 +130,16 @@ function addStreams(queue, length, destination = {}, start = () => {}) {
       response: { attach: () => {}, sendReply: () => (stream.isRefused = true) },
       begin: (handler) => (stream.giveUp = handler.onClientDone),
     }
-    queue.add(stream, request, '192.0.2.1', start)
+    if (queue.isShedding && queue.shedStream(request, CLIENT.clientIp)) stream.isRefused = true
+    else queue.add(stream, request, CLIENT, start)
     return stream
   })
 }
 
 test.each([
-  ['a few clients gave up', SHORT_LIMIT.abandonedPerSecond - 1, 0, 0],
-  ['many clients gave up', SHORT_LIMIT.abandonedPerSecond, 0, 500 - SHORT_LIMIT.size],
-  ['the overload has ended', SHORT_LIMIT.abandonedPerSecond, SHORT_LIMIT.unusedMsMax, 0],
+  ['a few clients gave up', REQUESTS_PER_ITERATION - 1, 0, 0],
+  ['many clients gave up', REQUESTS_PER_ITERATION, 0, 500 - SHEDDING.size],
+  ['the overload has ended', REQUESTS_PER_ITERATION, SHEDDING.idleMs, 0],
 ])('RequestQueue: the limit for HTTP/2 after %s', async (_, count, laterMs, refusedCount) => {
   const { queue } = await setUp()
   const impatient = addStreams(queue, count)
@@ -142,7 +147,7 @@ test.each([
   for (const { giveUp } of impatient) giveUp()
   vi.advanceTimersByTime(laterMs)
   expect(addStreams(queue, 500).filter(({ isRefused }) => isRefused)).toHaveLength(refusedCount)
-  expect(queue.shedStream(BUSY, '192.0.2.1')?.status).toBe(refusedCount > 0 ? 503 : undefined)
+  expect(queue.isShedding).toBe(refusedCount > 0)
   expect(queue.shedStream(BUSY, '192.0.2.2')).toBeUndefined()
   for (const quiet of [
     { endpointId: 'quiet' },
@@ -150,6 +155,29 @@ test.each([
     { headers: ['X-Piko-Tenant-Id', 'globex'] },
   ])
     expect(addStreams(queue, 20, quiet).filter(({ isRefused }) => isRefused)).toEqual([])
+})
+
+function startShedding(queue) {
+  const impatient = addStreams(queue, REQUESTS_PER_ITERATION)
+  vi.advanceTimersByTime(2_000)
+  for (const { giveUp } of impatient) giveUp()
+}
+
+test('RequestQueue: beside an older HTTP/1.1 request and 500 endpoints, each keeps one place', async () => {
+  const { queue, send } = await setUp()
+  await send('/old')
+  startShedding(queue)
+  for (let i = 0; i < 500; i++) addStreams(queue, 1, { endpointId: String(i) })
+  expect(addStreams(queue, 2).map(({ isRefused }) => isRefused)).toEqual([undefined, true])
+})
+
+test('RequestQueue: clients that retry at once cannot prolong the refusals', async () => {
+  const { queue } = await setUp()
+  startShedding(queue)
+  addStreams(queue, SHEDDING.size)
+  const sinceMs = performance.now()
+  for (let i = 0; i < 200 && addStreams(queue, 1)[0].isRefused; i++) vi.advanceTimersByTime(500)
+  expect(performance.now() - sinceMs).toBe(SHEDDING.durationMsMax)
 })
 
 test('RequestQueue: starts fewer requests per iteration if they are slow to start', async () => {

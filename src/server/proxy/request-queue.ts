@@ -1,14 +1,17 @@
 import { headerValue, requestHeadBytes } from '#core/http/headers.ts'
 import { TENANT_HEADER } from '#core/protocol/piko-headers.ts'
 import type { ProcessMemory } from '#io/memory/process-memory.ts'
+import type { Metrics } from '#io/metrics/metrics.ts'
 import type { ClientRequest, InFlightHandler } from '#io/net/edge/client-request.ts'
 import { Http1Request } from '#io/net/edge/http1-request.ts'
-import type { LocalReply } from '#io/net/http/local-reply.ts'
+import { ERROR_REPLIES, type LocalReply } from '#io/net/http/local-reply.ts'
 import type { OverloadControl } from '#io/net/limits/overload-control.ts'
 import { PacedQueue } from '#io/net/limits/paced-queue.ts'
 import { clientNetwork } from '#std/client-network.ts'
 import type { QueueEntry } from '#std/overload-queue.ts'
 import { WindowCounter } from '#std/window-counter.ts'
+import type { AccessControl } from '../ingress/access/access-control.ts'
+import type { Client } from '../ingress/access/client-address.ts'
 import type { EdgeRequest } from '../ingress/edge/edge-request.ts'
 import type { ConnectionMemory, ConnectionUse } from '../ingress/limits/connection-memory.ts'
 import { getDeclaredBytes } from './exchange/memory-admission.ts'
@@ -35,22 +38,18 @@ const BODY_BYTES_MAX = 64 * 1024
 
 /**
  * HTTP/2 clients keep sending while they wait, and waiting requests make garbage collection costly.
- * Once `abandonedPerSecond` give up, HTTP/2 requests get this lower queue size and timeout. Both
- * end after `unusedMsMax` without reaching the size, or after `durationMsMax`, so that clients who
- * retry at once cannot keep them active forever.
+ * Once a batch of requests is abandoned within a second, HTTP/2 requests are refused above `size`.
+ * That ends after `idleMs` without a refusal, or after `durationMsMax`, since clients that retry
+ * at once would keep it going forever.
  */
-export const SHORT_LIMIT = {
-  abandonedPerSecond: 64,
-  size: 2 * REQUESTS_PER_ITERATION,
-  timeoutMs: 1_000,
-  unusedMsMax: 2_000,
-  durationMsMax: 60_000,
-} as const
+export const SHEDDING = { size: 2 * REQUESTS_PER_ITERATION, idleMs: 1_000, durationMsMax: 60_000 }
 
 const NO_RESPONSE_EVENTS = { drained: (): void => {}, closed: (): void => {} }
 
 export interface RequestQueueOptions {
   readonly overload: OverloadControl
+  readonly metrics: Metrics
+  readonly accessControl: Pick<AccessControl, 'reject'>
   readonly memory: Pick<ProcessMemory, 'limitBytes' | 'adjustBytes'>
   readonly connectionMemory: Pick<ConnectionMemory, 'getUse'>
   readonly refusedRequests: Pick<RefusedRequests, 'recordOverload'>
@@ -61,8 +60,10 @@ type Destination = Pick<EdgeRequest, 'host' | 'endpointId' | 'isRoutedByHost' | 
 
 interface WaitingRequest extends InFlightHandler {
   readonly clientRequest: ClientRequest
-  readonly clientIp: string
-  readonly isStream: boolean
+  readonly request: EdgeRequest
+  readonly client: Client
+  /** The request with its endpoint resolved, once a loss has to be counted for that endpoint. */
+  resolved?: EdgeRequest
   readonly byteCount: number
   readonly use: ConnectionUse | undefined
   readonly start: () => void
@@ -77,8 +78,9 @@ export class RequestQueue {
   private readonly options: RequestQueueOptions
   private readonly queue: PacedQueue<WaitingRequest>
   private readonly bytesMax: number
-  private readonly abandonedStreams = new WindowCounter()
-  private shortLimit = { sinceMs: Number.NEGATIVE_INFINITY, usedAtMs: 0 }
+  private readonly abandoned = new WindowCounter()
+  private sheddingSinceMs = 0
+  private sheddingUntilMs = 0
   private byteCount = 0
 
   constructor(options: RequestQueueOptions) {
@@ -89,7 +91,7 @@ export class RequestQueue {
       waiting.start()
     }
     const schedule = (runBatch: () => void): void =>
-      options.overload.requests.schedule(() => {
+      options.overload.schedule(() => {
         this.enforceLimits()
         runBatch()
       })
@@ -98,6 +100,7 @@ export class RequestQueue {
       workMsMax: START_MS_PER_ITERATION,
       gatherMsMax: 0,
     })
+    options.metrics.watchQueues('request', () => [this.queue])
   }
 
   /** Returns true if a new request may start now, followed by `charge`. Otherwise, call `add`. */
@@ -110,44 +113,41 @@ export class RequestQueue {
   }
 
   /** Whether `shedStream` may refuse a request at present. */
-  get isLong(): boolean {
-    return this.queue.size >= SHORT_LIMIT.size
+  get isShedding(): boolean {
+    return this.queue.size >= SHEDDING.size && performance.now() < this.sheddingUntilMs
   }
 
-  /** Returns the reply for an HTTP/2 request, if it must be refused. */
+  /** Refuses an HTTP/2 request if both its endpoint and its client have their share queued. */
   shedStream(destination: Destination, clientIp: string): LocalReply | undefined {
-    const isRefused = this.hasReachedShortLimit(toKeys(destination, clientIp))
-    return isRefused ? this.recordRefusal(clientIp) : undefined
+    const similar = this.queue.peekIfFull(toKeys(destination, clientIp), SHEDDING.size)
+    if (similar === undefined) return undefined
+    const { idleMs, durationMsMax } = SHEDDING
+    this.sheddingUntilMs = Math.min(
+      performance.now() + idleMs,
+      this.sheddingSinceMs + durationMsMax,
+    )
+    this.recordLoss(similar, true, clientIp)
+    return ERROR_REPLIES.overloaded
   }
 
   /** Calls `start` when it is the request's turn, unless it has ended or was refused by then. */
-  add(
-    clientRequest: ClientRequest,
-    request: EdgeRequest,
-    clientIp: string,
-    start: () => void,
-  ): void {
+  add(clientRequest: ClientRequest, request: EdgeRequest, client: Client, start: () => void): void {
     const { memory, connectionMemory } = this.options
-    const keys = toKeys(request, clientIp)
-    const isStream = request.protocol === 'HTTP/2.0'
-    if (isStream && this.hasReachedShortLimit(keys)) return this.refuse(clientRequest, clientIp)
     const waiting: WaitingRequest = {
       clientRequest,
-      clientIp,
-      isStream,
+      request,
+      client,
       start,
       byteCount: estimateBytes(request),
       use: connectionMemory.getUse(clientRequest.socket),
       isWaiting: true,
-      onClientDone: () => {
-        if (waiting.isWaiting && this.abandon(entry)) this.onGaveUp(clientIp, isStream)
-      },
+      onClientDone: () => this.abandon(entry),
       reply: (reply) => {
         waiting.onClientDone()
         clientRequest.replyAndClose(reply)
       },
     }
-    const entry = this.queue.add(waiting, keys)
+    const entry = this.queue.add(waiting, toKeys(request, client.clientIp))
     this.byteCount += waiting.byteCount
     memory.adjustBytes(waiting.byteCount)
     waiting.use?.begin()
@@ -157,53 +157,45 @@ export class RequestQueue {
     if (this.byteCount > this.bytesMax) this.enforceLimits()
   }
 
-  private onGaveUp(clientIp: string, isStream: boolean): void {
-    this.options.overload.onOverload(clientIp)
-    const nowMs = performance.now()
-    if (isStream && this.abandonedStreams.add(nowMs, 1) >= SHORT_LIMIT.abandonedPerSecond)
-      this.shortLimit = { sinceMs: nowMs, usedAtMs: nowMs }
-  }
-
-  private hasShortLimit(nowMs: number): boolean {
-    const { sinceMs, usedAtMs } = this.shortLimit
-    return nowMs - usedAtMs < SHORT_LIMIT.unusedMsMax && nowMs - sinceMs < SHORT_LIMIT.durationMsMax
-  }
-
-  private hasReachedShortLimit(keys: readonly string[]): boolean {
-    const nowMs = performance.now()
-    if (!this.hasShortLimit(nowMs) || !this.queue.hasFairShare(keys, SHORT_LIMIT.size)) return false
-    this.shortLimit.usedAtMs = nowMs
-    return true
-  }
-
   /** Refuses the oldest requests. Since all take turns, those are from the source of the load. */
   private enforceLimits(): void {
     const nowMs = performance.now()
-    const streamTimeoutMs = this.hasShortLimit(nowMs) ? SHORT_LIMIT.timeoutMs : QUEUE_TIMEOUT_MS
     for (let entry = this.queue.oldest; entry !== undefined; entry = this.queue.oldest) {
-      const timeoutMs = entry.item.isStream ? streamTimeoutMs : QUEUE_TIMEOUT_MS
-      if (this.byteCount <= this.bytesMax && nowMs - entry.addedAtMs < timeoutMs) return
-      this.abandon(entry)
-      this.refuse(entry.item.clientRequest, entry.item.clientIp)
+      if (this.byteCount <= this.bytesMax && nowMs - entry.addedAtMs < QUEUE_TIMEOUT_MS) return
+      this.queue.remove(entry)
+      this.release(entry.item)
+      this.recordLoss(entry.item, true)
+      this.refuse(entry.item.clientRequest)
     }
   }
 
   /** Keeps the connection open if possible, because a new handshake would add to the load. */
-  private refuse(clientRequest: ClientRequest, clientIp: string): void {
+  private refuse(clientRequest: ClientRequest): void {
     const { response, body } = clientRequest
-    const reply = this.recordRefusal(clientIp)
+    const reply = ERROR_REPLIES.overloaded
     if (isUpgrade(clientRequest) || !body.isComplete) clientRequest.replyAndClose(reply)
     else response.sendReply(reply)
   }
 
-  private recordRefusal(clientIp: string): LocalReply {
-    this.options.overload.onOverload(clientIp)
-    return this.options.refusedRequests.recordOverload(clientIp)
+  private recordLoss(lost: WaitingRequest, isRefused: boolean, ip = lost.client.clientIp): void {
+    const { accessControl, refusedRequests } = this.options
+    lost.resolved ??= accessControl.reject(
+      lost.request,
+      lost.client,
+      ERROR_REPLIES.overloaded,
+    ).request
+    refusedRequests.recordOverload(lost.resolved, ip, isRefused)
   }
 
-  private abandon(entry: QueueEntry<WaitingRequest>): boolean {
+  private abandon(entry: QueueEntry<WaitingRequest>): void {
+    if (!entry.item.isWaiting) return
+    const nowMs = performance.now()
     this.release(entry.item)
-    return this.queue.abandon(entry)
+    if (!this.queue.abandon(entry, nowMs)) return
+    this.recordLoss(entry.item, false)
+    if (this.abandoned.add(nowMs) < REQUESTS_PER_ITERATION) return
+    this.sheddingSinceMs = nowMs
+    this.sheddingUntilMs = nowMs + SHEDDING.idleMs
   }
 
   private release(waiting: WaitingRequest): void {

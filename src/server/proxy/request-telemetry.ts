@@ -33,6 +33,8 @@ export interface RequestWatcher {
   finished(outcome: Outcome, usage: RequestUsage, nowMs: number): void
   /** Called when a connection is established (status 101). `finished` follows when it closes. */
   connected?(outcome: Outcome, getUsage: () => RequestUsage): void
+  /** Called instead of `finished` for a request that an overloaded node never started. */
+  dropped?(outcome: Outcome): void
   /** Called when a request starts. Returns undefined if its bodies need not be observed. */
   bodyObserver?(request: Outcome['request']): BodyObserver | undefined
 }
@@ -166,6 +168,12 @@ export class RequestTelemetry implements RequestObserver {
       if (watcher.isActive) watcher.finished(outcome, usage, nowMs)
     }
     this.writeLog(outcome, usage)
+  }
+
+  /** Counts a request lost to overload. An access log line would take the time that this saves. */
+  dropped(outcome: Outcome): void {
+    this.countOutcome(outcome)
+    for (const watcher of this.watchers) watcher.dropped?.(outcome)
   }
 
   private countOutcome(result: Outcome): void {

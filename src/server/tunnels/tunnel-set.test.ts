@@ -18,6 +18,7 @@ class FakeTunnel {
   readonly routeKey: RouteKey
   readonly isMakeBeforeBreak: boolean
   readonly openedAtMs = performance.now()
+  readonly backlog = { size: 0, getWaitMs: () => 0 }
   streamCount = 0
   isDraining = false
   /** The drain notices received, with their times. */

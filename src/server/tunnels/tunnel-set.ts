@@ -143,6 +143,7 @@ export class TunnelSet {
       'piko_upstreams_rebalanced_total',
       'Upstreams that were asked to reconnect to a less loaded node.',
     )
+    metrics.watchQueues('agent', () => Array.from(this.tunnels, ({ backlog }) => backlog))
     metrics.gauge(
       'piko_upstreams_open_streams',
       "Requests and connections in flight on this node's tunnels.",

@@ -264,8 +264,12 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     return !this.hasDisconnected && this.conn.session.canOpenStream
   }
 
+  get backlog(): MuxConnection['session']['backlog'] {
+    return this.conn.session.backlog
+  }
+
   get isBusy(): boolean {
-    return this.conn.session.isPeerBusy
+    return this.backlog.isBusy
   }
 
   /** Requests and connections in flight. */

@@ -228,6 +228,7 @@ export class UpstreamPort {
     const run = (task: () => void): void => task()
     this.handshakeQueue = new PacedQueue(run, options.agentWork.schedule, BATCH_LIMITS)
     this.teardownQueue = new PacedQueue(run, options.agentWork.schedule, BATCH_LIMITS)
+    metrics.watchQueues('tunnel', () => [this.handshakeQueue])
     this.tunnels = new TunnelSet(metrics)
     this.tunnelKeys = new TunnelKeys(options.calls)
     this.nameWarnings = new EndpointNameWarnings(options.findCaseVariants, logger)

@@ -62,6 +62,7 @@ const SMALL_CHUNK_BYTES = 256
  */
 export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   readonly id: number
+  nextInBucket: Http2Stream | undefined
   readonly sender: StreamSender
   state: StreamState = 'open'
   cause: CloseCause | undefined

@@ -119,7 +119,7 @@ export class JwtVerifier {
    * Tokens waiting for a key refresh. They have their own queue so that they do not block tokens
    * whose key is known.
    */
-  private readonly refreshWaiters = new FairQueue<() => void>(REFRESH_WAITERS_MAX)
+  private readonly refreshWaiters = new FairQueue<() => void>()
   /** Keys that the library failed to use and that have already been logged. */
   private readonly unusableKeys = new WeakSet<VerificationKey>()
   private jose: Promise<Jose> | undefined
@@ -209,13 +209,14 @@ export class JwtVerifier {
     const eviction = new Promise<'busy'>((resolve) => {
       resolveEvicted = () => resolve('busy')
     })
-    const evictedWaiter = this.refreshWaiters.add(address, resolveEvicted)
+    const ticket = this.refreshWaiters.add(address, resolveEvicted)
+    const evictedWaiter = this.refreshWaiters.evictAbove(REFRESH_WAITERS_MAX, ticket)
     evictedWaiter?.()
     if (evictedWaiter === resolveEvicted) return 'busy'
     try {
       return await Promise.race([this.options.keySource.refresh(address), eviction])
     } finally {
-      this.refreshWaiters.remove(address, resolveEvicted)
+      this.refreshWaiters.remove(ticket)
     }
   }
 
@@ -344,7 +345,7 @@ const QUEUED_CHECKS_MAX = 256
 
 /** Limits concurrent signature checks. Queued tokens are served round-robin by client address. */
 class VerificationLimiter {
-  private readonly queue = new FairQueue<(isAcquired: boolean) => void>(QUEUED_CHECKS_MAX)
+  private readonly queue = new FairQueue<(isAcquired: boolean) => void>()
   private runningCount = 0
 
   /**
@@ -357,7 +358,7 @@ class VerificationLimiter {
       return true
     }
     return new Promise((resolve) => {
-      this.queue.add(address, resolve)?.(false)
+      this.queue.evictAbove(QUEUED_CHECKS_MAX, this.queue.add(address, resolve))?.(false)
     })
   }
 

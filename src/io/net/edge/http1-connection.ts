@@ -245,6 +245,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
 
   head(head: RequestHead, framing: BodyFraming): void {
     this.stopHeadDeadline()
+    this.quota.requestCount += 1
     const request = new Http1Request(this, head, framing)
     this.isLastRequest = !request.isKeepAlive || this.port.isDraining()
     this.state = { kind: 'inFlight', request }

@@ -15,7 +15,7 @@ export interface LocalReply {
   /** Why the request failed, for metrics. Undefined means that Piko rejected the request. */
   readonly cause?: ErrorCause
   /** The request's outcome, where `status` and `cause` would imply a different one. */
-  readonly outcome?: 'denied' | 'rate_limited' | 'service_unreachable' | undefined
+  readonly outcome?: 'denied' | 'rate_limited' | 'overloaded' | 'service_unreachable' | undefined
   /** Set if the node itself ended the request, although `cause` points to the upstream. */
   readonly isNodeFailure?: boolean
   /** The specific failure, for logs. Sent to the client as `reason` if `showsDetail` is set. */
@@ -124,7 +124,7 @@ export const ERROR_REPLIES = {
     status: 503,
     error: 'the node is low on memory',
     kind: 'request',
-    outcome: 'rate_limited',
+    outcome: 'overloaded',
     headers: { 'Retry-After': '5' },
     closesConnection: true,
   },
@@ -132,14 +132,14 @@ export const ERROR_REPLIES = {
     status: 503,
     error: 'the node is overloaded',
     kind: 'request',
-    outcome: 'rate_limited',
+    outcome: 'overloaded',
     headers: { 'Retry-After': '5' },
   },
   agentOverloaded: {
     status: 503,
     error: 'the agent is overloaded',
     kind: 'request',
-    outcome: 'service_unreachable',
+    outcome: 'overloaded',
     headers: { 'Retry-After': '5' },
   },
   loop: {

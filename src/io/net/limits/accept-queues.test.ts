@@ -10,7 +10,7 @@ async function setUp({ agents, isSheddingEnabled = true } = {}) {
   onTestFinished(() => void vi.useRealTimers())
   const [dispatched, batches, onOverload] = [[], [], vi.fn()]
   const scheduler = { schedule: (runBatch) => batches.push(runBatch) }
-  const overload = { handshakes: scheduler, agentWork: scheduler, isSheddingEnabled, onOverload }
+  const overload = { ...scheduler, isSheddingEnabled, onOverload }
   const server = createServer().listen(0, '127.0.0.1')
   const dispatch = (socket) => dispatched.push(String(socket.read()))
   const queues = new AcceptQueues(dispatch, overload, new ListenBacklog(server))
@@ -55,7 +55,7 @@ test('AcceptQueues: addresses take turns, and an IPv6 /64 counts as one', async 
 
 test.each([
   [true, ['a', 'c']],
-  [false, ['a', 'b', 'c']],
+  [false, ['a', 'c', 'b']],
 ])('AcceptQueues: the timeout, with load shedding %s', async (isSheddingEnabled, expected) => {
   const { dial, serve } = await setUp({ isSheddingEnabled })
   for (const hello of ['a', 'b']) await dial(hello)
@@ -65,7 +65,7 @@ test.each([
 })
 
 test.runIf(process.platform === 'linux').each([
-  ['clients', {}, [SHORT_BACKLOG.lengthMax, BACKLOG]],
+  ['clients', {}, [SHORT_BACKLOG, BACKLOG]],
   ['agents', { agents: 'all' }, []],
   ['clients, without load shedding,', { isSheddingEnabled: false }, []],
 ])('AcceptQueues: the listen backlog when %s give up in a flood', async (_, options, lengths) => {

@@ -38,8 +38,8 @@ export class AcceptQueues {
   private readonly dispatch: (socket: Socket) => void
   private readonly overload: OverloadControl
   private readonly backlog: ListenBacklog
-  private readonly clients: PacedQueue<WaitingConnection>
-  private readonly agents: PacedQueue<WaitingConnection>
+  readonly clients: PacedQueue<WaitingConnection>
+  readonly agents: PacedQueue<WaitingConnection>
 
   constructor(
     dispatch: (socket: Socket) => void,
@@ -53,12 +53,11 @@ export class AcceptQueues {
       start()
       if (overload.isSheddingEnabled) this.closeExpired()
     }
-    this.clients = new PacedQueue(startClient, overload.handshakes.schedule)
-    this.agents = new PacedQueue(({ start }) => start(), overload.agentWork.schedule)
+    this.clients = new PacedQueue(startClient, overload.schedule)
+    this.agents = new PacedQueue(({ start }) => start(), overload.schedule)
   }
 
   add(socket: Socket, agents: 'all' | HelloFilter | undefined): void {
-    this.backlog.onAccepted()
     if (!this.overload.isFlooded) this.backlog.grow()
     if (agents === 'all') return this.hold(socket, this.agents)
     if (agents?.isActive() !== true) return this.hold(socket, this.clients)
@@ -87,7 +86,8 @@ export class AcceptQueues {
     const close = (): void => {
       socket.off('close', close).destroy()
       const { overload } = this
-      if (queue.abandon(entry) || overload.isFlooded) overload.onOverload(address)
+      if (queue.abandon(entry, performance.now()) || overload.isFlooded)
+        overload.onOverload(address)
       if (queue === this.clients && overload.isFlooded && overload.isSheddingEnabled)
         this.backlog.shorten()
     }

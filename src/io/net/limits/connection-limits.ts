@@ -85,6 +85,9 @@ export type ClientResolver = (socket: Socket, next: (isProxied: boolean) => void
 export class ConnectionLimits {
   /** The number of connections that the port has accepted so far. */
   acceptedCount = 0
+  backlog: ListenBacklog | undefined
+  /** The connections that wait for a TLS handshake. */
+  readonly queues: AcceptQueues['clients'][] = []
   private readonly options: ConnectionLimitsOptions
   private max: number
   private maxPerAddress: number
@@ -148,8 +151,9 @@ export class ConnectionLimits {
       socket.off('error', destroySocket)
       for (const listener of listeners) listener.call(server, socket)
     }
-    const backlog = new ListenBacklog(server)
+    const backlog = (this.backlog = new ListenBacklog(server))
     const acceptQueues = new AcceptQueues(dispatch, this.options.overload, backlog)
+    this.queues.push(acceptQueues.clients, acceptQueues.agents)
     const resolveClient = port.resolveClient ?? ((_socket, next) => next(false))
     const onFirstByte = (socket: Socket): void =>
       resolveClient(socket, (isProxied) => {

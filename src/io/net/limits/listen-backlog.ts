@@ -1,11 +1,7 @@
 import type { Server } from 'node:net'
 import { BACKLOG } from '../socket/listen.ts'
 
-/** A short backlog holds as many connections as the process accepts in `waitMs`. */
-export const SHORT_BACKLOG = { waitMs: 250, lengthMin: 16, lengthMax: 128 } as const
-
-/** The accept rate is measured over this many connections. */
-export const RATE_SAMPLE_SIZE = 64
+export const SHORT_BACKLOG = 128
 
 /** After a flood, the backlog only doubles at this interval, in case the flood has just paused. */
 export const GROWTH_INTERVAL_MS = 1_000
@@ -19,26 +15,15 @@ type ListeningServer = Server & { readonly _handle?: { listen?(backlog: number):
  */
 export class ListenBacklog {
   private readonly server: ListeningServer
-  private length = BACKLOG
-  private acceptedCount = 0
-  private sampleSinceMs = performance.now()
-  private acceptsPerMs = Infinity
+  length = BACKLOG
   private resizedAtMs = 0
 
   constructor(server: Server) {
     this.server = server
   }
 
-  onAccepted(): void {
-    if (++this.acceptedCount % RATE_SAMPLE_SIZE !== 0) return
-    const nowMs = performance.now()
-    this.acceptsPerMs = RATE_SAMPLE_SIZE / (nowMs - this.sampleSinceMs)
-    this.sampleSinceMs = nowMs
-  }
-
   shorten(): void {
-    const { waitMs, lengthMin, lengthMax } = SHORT_BACKLOG
-    this.resize(Math.max(lengthMin, Math.min(Math.round(this.acceptsPerMs * waitMs), lengthMax)))
+    this.resize(SHORT_BACKLOG)
   }
 
   grow(): void {

@@ -29,11 +29,10 @@ export function scheduleThrottled(runBatch: () => void): void {
  *
  *     enqueue ──▶ [ d c b a ] ──▶ one batch ──▶ handle
  */
-export class PacedQueue<Item> {
+export class PacedQueue<Item> extends OverloadQueue<Item> {
   private readonly handleItem: (item: Item) => void
   private readonly schedule: Scheduler
   private readonly limits: BatchLimits
-  private readonly queue = new OverloadQueue<Item>()
   private batchCount = 0
   private batchWorkMs = 0
   private isScheduled = false
@@ -46,17 +45,10 @@ export class PacedQueue<Item> {
     schedule: Scheduler = (runBatch) => setImmediate(runBatch),
     limits = DEFAULT_LIMITS,
   ) {
+    super()
     this.limits = limits
     this.handleItem = handleItem
     this.schedule = schedule
-  }
-
-  get size(): number {
-    return this.queue.size
-  }
-
-  get oldest(): QueueEntry<Item> | undefined {
-    return this.queue.oldest
   }
 
   /** Handles the item immediately if the current batch has capacity, and queues it otherwise. */
@@ -68,7 +60,7 @@ export class PacedQueue<Item> {
 
   /** Returns true if the current batch has room for an item that the caller handles itself. */
   tryAdmit(): boolean {
-    if (this.isBatchFilledTo(1) || this.queue.size > 0) return false
+    if (this.isBatchFilledTo(1) || this.size > 0) return false
     this.batchCount += 1
     // A batch lasts until it is half full, so that light traffic rarely schedules a callback.
     if (this.isBatchFilledTo(0.5)) this.scheduleBatch()
@@ -81,9 +73,9 @@ export class PacedQueue<Item> {
     if (this.isBatchFilledTo(0.5)) this.scheduleBatch()
   }
 
-  /** Queues the item for a later batch. See `OverloadQueue.add`. */
-  add(item: Item, keys: readonly string[] = []): QueueEntry<Item> {
-    const entry = this.queue.add(item, keys, performance.now())
+  /** Queues the item for a later batch. */
+  override add(item: Item, keys: readonly string[] = []): QueueEntry<Item> {
+    const entry = super.add(item, keys, performance.now())
     this.scheduleBatch()
     return entry
   }
@@ -94,22 +86,9 @@ export class PacedQueue<Item> {
    * code in the CPU cache.
    */
   gather(item: Item, keys?: readonly string[]): QueueEntry<Item> {
-    if (this.queue.size === 0) this.gatherUntilMs = performance.now() + this.limits.gatherMsMax
-    this.isGathering = this.queue.size + 1 < this.limits.size
+    if (this.size === 0) this.gatherUntilMs = performance.now() + this.limits.gatherMsMax
+    this.isGathering = this.size + 1 < this.limits.size
     return this.add(item, keys)
-  }
-
-  hasFairShare(keys: readonly string[], size: number): boolean {
-    return this.queue.hasFairShare(keys, size)
-  }
-
-  /** See `OverloadQueue.abandon`. */
-  abandon(entry: QueueEntry<Item>): boolean {
-    return this.queue.abandon(entry, performance.now())
-  }
-
-  remove(entry: QueueEntry<Item>): void {
-    this.queue.remove(entry)
   }
 
   private isBatchFilledTo(fraction: number): boolean {
@@ -128,13 +107,12 @@ export class PacedQueue<Item> {
       this.isGathering = false
       if (performance.now() < this.gatherUntilMs) return this.schedule(this.runBatch)
     }
-    const { queue } = this
     const nowMs = performance.now()
     this.batchCount = 0
     this.batchWorkMs = 0
-    while (queue.size > 0 && !this.isBatchFilledTo(1)) {
+    while (this.size > 0 && !this.isBatchFilledTo(1)) {
       this.batchCount += 1
-      this.handleItem(queue.take(nowMs) as Item)
+      this.handleItem(this.take(nowMs) as Item)
       this.batchWorkMs = performance.now() - nowMs
     }
     this.isScheduled = this.batchCount > 0

@@ -3,7 +3,7 @@ import { FakeSocket } from '#test/support/fakes/fake-socket.ts'
 import { readWithQuota, LoopQuota } from './loop-quota.ts'
 
 /** Sockets that share one quota. Reading a chunk takes one millisecond per byte. */
-function reading(socketCount) {
+function reading(socketCount, requestsPerRead = 0) {
   let nowMs = 0
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs)
   onTestFinished(() => clock.mockRestore())
@@ -13,6 +13,7 @@ function reading(socketCount) {
     const socket = new FakeSocket()
     const read = (chunk) => {
       nowMs += chunk.length
+      share.requestCount += requestsPerRead
       seen.push(chunk.toString())
     }
     return socket
@@ -53,4 +54,13 @@ test('LoopQuota: a deferred chunk stays readable after the socket\'s "data" even
   socket.removeAllListeners('data')
   await turns(3)
   expect([seen, socket.isPaused(), socket.read().toString()]).toEqual([[], true, 'x'])
+})
+
+test.each([
+  ['ordinary requests get eight times the time', 20, 16],
+  ['costly requests get little more', 1, 3],
+])('LoopQuota: %s', async (_, requestsPerRead, readCount) => {
+  const { sockets, turns } = reading(20, requestsPerRead)
+  for (const socket of sockets) socket.push('x')
+  expect((await turns(1))[0].split(' ')).toHaveLength(readCount)
 })

@@ -4,16 +4,25 @@ import type { Socket } from 'node:net'
 const CLIENT_QUOTA_MS = 1
 
 /**
- * A client that overruns its quota skips later event-loop iterations to compensate, up to this
- * many. The cap is needed because a suspended process would look like a huge overrun.
+ * A client that overruns its quota skips later event-loop iterations to compensate, for up to this
+ * much time. The cap is needed because a suspended process would look like a huge overrun.
  */
-const DEBT_ITERATIONS_MAX = 16
+const DEBT_MS_MAX = 16
 
 /**
  * A long iteration repays this fraction of its duration. Otherwise a client that was being served
  * during a GC or CPU throttling would then wait for many long iterations.
  */
 const REPAID_FRACTION = 1 / 4
+
+/**
+ * Reading a request is this many times cheaper than other work. Requests must reach the request
+ * queue faster than it serves them. Otherwise they wait in their sockets, where nothing sees them.
+ */
+const REQUEST_DISCOUNT = 8
+
+/** The discount covers only the time that an ordinary request takes to read. */
+const REQUEST_MS = 0.1
 
 /**
  * One client's quota of event-loop time, for fairness. One read can cost a thousand times more than
@@ -28,6 +37,8 @@ const REPAID_FRACTION = 1 / 4
  */
 export class LoopQuota {
   readonly quotaMs: number
+  /** The requests that the work since the last `charge` has delivered. */
+  requestCount = 0
   /**
    * Time charged to the quota so far. The quota is refilled only once this reaches `quotaMs`, so
    * most event-loop iterations need no refill callback.
@@ -48,7 +59,12 @@ export class LoopQuota {
 
   /** Charges the time since `startMs`, a `performance.now()` timestamp, to the quota. */
   charge(startMs: number): void {
-    this.usedMs += performance.now() - startMs
+    const elapsedMs = performance.now() - startMs
+    this.usedMs += Math.max(
+      elapsedMs / REQUEST_DISCOUNT,
+      elapsedMs - this.requestCount * REQUEST_MS,
+    )
+    this.requestCount = 0
     if (this.usedMs >= this.quotaMs) this.scheduleRefill()
   }
 
@@ -69,7 +85,7 @@ export class LoopQuota {
     const { waiters, quotaMs } = this
     this.isRefillScheduled = false
     const repaidMs = Math.max(quotaMs, waitedMs * REPAID_FRACTION)
-    this.usedMs = Math.min(Math.max(0, this.usedMs - repaidMs), DEBT_ITERATIONS_MAX * quotaMs)
+    this.usedMs = Math.min(Math.max(0, this.usedMs - repaidMs), DEBT_MS_MAX)
     this.isResumingWaiters = true
     for (const resume of waiters) {
       if (this.usedMs >= quotaMs) break

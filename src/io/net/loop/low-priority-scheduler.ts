@@ -1,11 +1,4 @@
-export interface YieldLimits {
-  /** The largest fraction of the time that the work yields in the long run. */
-  readonly fractionMax: number
-  /** Replaces `fractionMax` during a flood. */
-  readonly floodFractionMax?: number
-  /** The longest time that it yields without a break. */
-  readonly burstMs: number
-}
+import { OVERLOAD_WAIT_MS } from '#std/overload-queue.ts'
 
 /** A listen backlog that has not been empty for this long is flooded. */
 const FLOOD_MS = 2_000
@@ -21,23 +14,17 @@ const HANDOFF_WAIT_MS = 20
  *     a burst of connections:  │a│a│a│a│a│a│a│a│ batch │ batch │ batch │
  *     a sustained flood:       │a│a│a│a│ batch │a│a│a│a│ batch │a│a│a│a│
  *
- * Yielding spends credit, which all other time earns back, so batches cannot starve.
+ * Yielding spends credit, which all other time earns back, so batches get half of the time.
  */
 export class LowPriorityScheduler {
   private readonly batches: (() => void)[] = []
-  private readonly limits: YieldLimits
-  private creditMs: number
+  private creditMs = OVERLOAD_WAIT_MS
   private lastRunMs = 0
   private isYielding = false
   private hasAccepted = false
   private handoffDeadlineMs = 0
   /** Since when every iteration has accepted a connection. */
   private acceptingSinceMs: number | undefined
-
-  constructor(limits: YieldLimits) {
-    this.limits = limits
-    this.creditMs = limits.burstMs
-  }
 
   /** Whether connections have been arriving faster than the process can accept them. */
   get isFlooded(): boolean {
@@ -62,12 +49,9 @@ export class LowPriorityScheduler {
 
   private readonly run = (): void => {
     const nowMs = performance.now()
-    const { fractionMax, floodFractionMax = fractionMax, burstMs } = this.limits
     if (nowMs - this.lastRunMs >= FLOOD_MS) this.acceptingSinceMs = undefined
-    const fraction = this.isFlooded ? floodFractionMax : fractionMax
-    const earningRate = this.isYielding ? -1 : fraction / (1 - fraction)
-    const creditMs = this.creditMs + (nowMs - this.lastRunMs) * earningRate
-    this.creditMs = Math.max(-burstMs, Math.min(creditMs, burstMs))
+    const creditMs = this.creditMs + (nowMs - this.lastRunMs) * (this.isYielding ? -1 : 1)
+    this.creditMs = Math.max(-OVERLOAD_WAIT_MS, Math.min(creditMs, OVERLOAD_WAIT_MS))
     this.lastRunMs = nowMs
     const expectsHandoff = nowMs < this.handoffDeadlineMs
     const isAccepting = this.hasAccepted || expectsHandoff

@@ -47,7 +47,7 @@ export class ConnectionLimit implements ServiceDialer {
   private readonly group: Set<ConnectionLimit>
   private readonly slots = new SlotSet<Slot>()
   /** Each entry belongs to a request or a probe, so the request limits bound this queue. */
-  private readonly queue = new FairQueue<Slot>(Number.POSITIVE_INFINITY)
+  private readonly queue = new FairQueue<Slot>()
   /** The request whose turn it is. It has left the queue. */
   private next: Slot | undefined
   private isServeScheduled = false
@@ -75,11 +75,11 @@ export class ConnectionLimit implements ServiceDialer {
     const { client = '' } = request
     const slot: Slot = { request, slot: 0 }
     this.group.add(this)
-    if (this.hasWaiters || this.isFull) this.queue.add(client, slot)
-    else this.occupy(slot)
+    const ticket = this.hasWaiters || this.isFull ? this.queue.add(client, slot) : undefined
+    if (ticket === undefined) this.occupy(slot)
     this.wake()
     return () => {
-      this.queue.remove(client, slot)
+      this.queue.remove(ticket)
       if (this.next === slot) this.next = undefined
       slot.cancel?.()
       this.releaseUnlessOpen(slot)

@@ -29,7 +29,7 @@ export class HandshakeQueue {
    * The dials waiting for a handshake slot. Each belongs to a request, so the request limits bound
    * this queue.
    */
-  private readonly dialQueue = new FairQueue<StartDial>(Number.POSITIVE_INFINITY)
+  private readonly dialQueue = new FairQueue<StartDial>()
   private prefersShortestQueue = false
   /** The number of free handshake slots. Always 0 while dials are queued. */
   private freeSlots = CONCURRENT_HANDSHAKES_MAX
@@ -44,13 +44,12 @@ export class HandshakeQueue {
    * removes the dial from the queue.
    */
   add(client: string, start: StartDial): () => void {
-    if (this.isFull) {
-      this.dialQueue.add(client, start)
-    } else {
+    const ticket = this.isFull ? this.dialQueue.add(client, start) : undefined
+    if (ticket === undefined) {
       this.freeSlots -= 1
       this.run(start)
     }
-    return () => this.dialQueue.remove(client, start)
+    return () => this.dialQueue.remove(ticket)
   }
 
   private run(start: StartDial): void {

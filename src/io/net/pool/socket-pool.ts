@@ -84,7 +84,7 @@ export class SocketPool {
    * Sockets waiting for a TLS handshake slot. If the same client releases a connection in the
    * meantime, a waiting socket reuses that connection instead.
    */
-  private readonly waitingSockets = new FairQueue<PooledSocket>(Number.POSITIVE_INFINITY)
+  private readonly waitingSockets = new FairQueue<PooledSocket>()
   /**
    * All sockets read into this buffer. Received bytes are processed or copied before the next read.
    */
@@ -304,11 +304,11 @@ export class SocketPool {
     const { handshakes: handshakeQueue } = this.options
     if (handshakeQueue === undefined) return this.open(dial, done)
     const client = pooledSocket.user?.client ?? ''
-    if (handshakeQueue.isFull && pooledSocket.reuse !== 'none')
-      this.waitingSockets.add(client, pooledSocket)
+    const mayTakeOver = handshakeQueue.isFull && pooledSocket.reuse !== 'none'
+    const ticket = mayTakeOver ? this.waitingSockets.add(client, pooledSocket) : undefined
     let cancel: (() => void) | undefined
     const dequeue = handshakeQueue.add(client, (release) => {
-      this.waitingSockets.remove(client, pooledSocket)
+      this.waitingSockets.remove(ticket)
       const cancelDial = this.open(dial, (outcome) => {
         if (outcome instanceof Socket) outcome.once('secureConnect', release).once('close', release)
         else release()
@@ -320,7 +320,7 @@ export class SocketPool {
       }
     })
     return () => {
-      this.waitingSockets.remove(client, pooledSocket)
+      this.waitingSockets.remove(ticket)
       dequeue()
       cancel?.()
     }

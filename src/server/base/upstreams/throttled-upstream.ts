@@ -141,8 +141,8 @@ class ThrottledStream implements Stream {
     return this.stream.isResumePath === true
   }
 
-  get isBacklogged(): boolean {
-    return this.stream.isBacklogged === true
+  get overdue(): Stream['overdue'] {
+    return this.stream.overdue
   }
 
   get isClosed(): boolean {

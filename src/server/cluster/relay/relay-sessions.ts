@@ -145,6 +145,9 @@ export class RelaySessions {
     const pins = new RelayedPins()
     const getForwardedPolicy = (): ForwardedPolicy => this.forwardedPolicy
     const sharedDeps = { upstreams, pins, connections, tracer, calls, getForwardedPolicy, admit }
+    metrics.watchQueues('relay', () =>
+      Array.from(this.allOutgoingSessions, ({ conn }) => conn.session.backlog),
+    )
     const receivedCounter = metrics.counter(
       'piko_upstreams_relayed_requests_total',
       'Requests and connections that other nodes relayed to this one.',

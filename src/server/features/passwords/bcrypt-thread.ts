@@ -45,7 +45,7 @@ interface QueuedCheck extends PasswordCheck {
  * The thread starts on first use. Clients are served round-robin.
  */
 export class BcryptThread {
-  private readonly queue = new FairQueue<QueuedCheck>(QUEUE_LENGTH_MAX)
+  private readonly queue = new FairQueue<QueuedCheck>()
   private readonly guessLimiter = new GuessBudget()
   private readonly onError: (error: Error) => void
   private thread: Worker | undefined
@@ -60,7 +60,8 @@ export class BcryptThread {
     const { client } = request
     if (this.guessLimiter.isExhausted(client, performance.now())) return 'limited'
     return new Promise((done) => {
-      this.queue.add(client, { ...request, done })?.done('busy')
+      const ticket = this.queue.add(client, { ...request, done })
+      this.queue.evictAbove(QUEUE_LENGTH_MAX, ticket)?.done('busy')
       this.runNext()
     })
   }

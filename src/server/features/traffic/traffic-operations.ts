@@ -62,7 +62,9 @@ const healthSchema = object('EndpointHealth', "An endpoint's health in the last 
   endpoint_id: text('The endpoint ID.'),
   tenant_id: text("The endpoint's tenant; empty if it has none."),
   requests: integer('The number of completed requests and opened connections.'),
-  errors: integer('The sum of the outcomes `service_error`, `service_unreachable` and `no_agent`.'),
+  errors: integer(
+    'The sum of the outcomes `service_error`, `service_unreachable`, `no_agent` and `overloaded`.',
+  ),
   outcomes: outcomesSchema,
   failing: flag(
     'True if the last three requests were errors, or if the last one was and errors are at ' +

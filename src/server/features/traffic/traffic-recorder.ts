@@ -51,6 +51,8 @@ export class TrafficRecorder implements RequestWatcher {
     this.countOutcome(result, this.getState(result), nowMs)
   }
 
+  readonly dropped = (result: Outcome): void => this.connected(result)
+
   finished(result: Outcome, usage: RequestUsage, nowMs: number): void {
     if (result.request.resume !== undefined) return
     if (nowMs >= this.stepEndMs) this.startStep(nowMs)

@@ -239,7 +239,7 @@ export class TrafficView implements TrafficReader {
       if (!this.options.shares.has(report.routeKey)) return health
       if (this.isStoppedShare(report.routeKey))
         return Object.assign(health, { failing: false, stopped_share: true })
-      if (report.lastError === undefined) return health
+      if (report.lastError === undefined || report.lastError.outcome === 'overloaded') return health
       const { cause } = report.lastError
       // The share has restarted since.
       if (cause === 'no_upstreams')

@@ -5,6 +5,7 @@ import { expandTrustedProxies } from '#io/net/limits/ambiguous-ranges.ts'
 import type { BannedAddress } from '#io/net/limits/bans.ts'
 import { BufferBudget } from '#io/mux/buffer-budget.ts'
 import type { GossipPortLimits } from '../../cluster/membership/gossip-port.ts'
+import { BACKLOG } from '#io/net/socket/listen.ts'
 import { OverloadControl } from '#io/net/limits/overload-control.ts'
 import type { YoungGenerationGc } from '#io/net/loop/young-generation-gc.ts'
 import type { YamuxError } from '#core/yamux/errors.ts'
@@ -94,6 +95,16 @@ export class NodeLimits {
     this.connectionMemory = new ConnectionMemory(this.budget.memory, (address) =>
       this.exceededLimits.record('memory', address),
     )
+    metrics.watchQueues('handshake', () =>
+      this.guards.flatMap(([, guard]) => guard.connections.queues),
+    )
+    metrics.gauge(
+      'piko_listen_backlog_length',
+      'How many new connections may wait in the kernel, on the port that allows the fewest.',
+      () =>
+        Math.min(...this.guards.map(([, guard]) => guard.connections.backlog?.length ?? BACKLOG)),
+      'min',
+    )
     metrics.gauge(
       'piko_buffered_bytes',
       'Bytes currently buffered: responses waiting to be sent to clients, and uploads ' +
@@ -134,12 +145,12 @@ export class NodeLimits {
 
   /** The last time that any client, agent or load balancer was connected to a port. */
   get lastUsedMs(): number {
-    return Math.max(...this.guards.map(([, guard]) => guard.lastUsedMs))
+    return Math.max(...this.guards.map(([, guard]) => guard.connections.lastUsedMs))
   }
 
   /** The number of connections that all ports have accepted so far. */
   get acceptedCount(): number {
-    return this.guards.reduce((sum, [, guard]) => sum + guard.acceptedCount, 0)
+    return this.guards.reduce((sum, [, guard]) => sum + guard.connections.acceptedCount, 0)
   }
 
   /** Returns how often each limit was exceeded, omitting zero counts. */

@@ -17,10 +17,10 @@ import type { ExceededLimits } from './exceeded-limits.ts'
 /** Enforces a port's connection limits and bans. */
 export interface PortGuard {
   readonly connectionMemory: ConnectionMemory
-  /** The last time the port had a connection, as a `performance.now()` timestamp. */
-  readonly lastUsedMs: number
-  /** The number of connections that the port has accepted so far. */
-  readonly acceptedCount: number
+  readonly connections: Pick<
+    ConnectionLimits,
+    'lastUsedMs' | 'acceptedCount' | 'queues' | 'backlog'
+  >
   /**
    * Applies the limits to a server. `firstByteTimeoutMs` is how long a new connection may wait
    * before sending data. `resolveClient` determines the client IP behind a load balancer.
@@ -153,12 +153,7 @@ export function createPortGuard(
   })
   return {
     connectionMemory,
-    get lastUsedMs() {
-      return connections.lastUsedMs
-    },
-    get acceptedCount() {
-      return connections.acceptedCount
-    },
+    connections,
     attach: (server, firstByteTimeoutMs, resolveClient, agents) =>
       connections.applyLimits(server, {
         rejectionResponse: TOO_MANY_CONNECTIONS_REPLY.toString(),

@@ -1,10 +1,7 @@
 import { Socket } from 'node:net'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import {
-  ConnectionDispatcher,
-  type ConnectionReceiver,
-  OVERLOAD_WAIT_MS,
-} from './connection-dispatcher.ts'
+import { OVERLOAD_WAIT_MS } from '#std/overload-queue.ts'
+import { ConnectionDispatcher, type ConnectionReceiver } from './connection-dispatcher.ts'
 import type { ConnectionHandoff } from './worker-messages.ts'
 
 class FakeWorker implements ConnectionReceiver {

@@ -1,18 +1,12 @@
 import type { Socket } from 'node:net'
 import { peerAddress } from '#io/net/socket/peer-address.ts'
 import { clientNetwork } from '#std/client-network.ts'
-import { OverloadQueue } from '#std/overload-queue.ts'
+import { OVERLOAD_WAIT_MS, OverloadQueue } from '#std/overload-queue.ts'
 import type { SharedPort } from '../../ingress/limits/node-limits.ts'
 import type { ConnectionHandoff } from './worker-messages.ts'
 
 /** Maximum number of connections queued for a worker, for example while all workers are down. */
 const QUEUE_LENGTH_MAX = 16_384
-
-/**
- * This process never reads, so it cannot see clients give up, and takes a wait this long for
- * overload. Workers then stop hurrying to empty the queue, since a handoff is too costly to waste.
- */
-export const OVERLOAD_WAIT_MS = 500
 
 /** A worker that connections can be handed to. */
 export interface ConnectionReceiver {
@@ -54,7 +48,7 @@ interface WorkerState {
  */
 export class ConnectionDispatcher {
   private readonly workers = new Map<ConnectionReceiver, WorkerState>()
-  private readonly queue = new OverloadQueue<Connection>()
+  readonly queue = new OverloadQueue<Connection>()
   private lastId = 0
   private isClosed = false
 
@@ -186,8 +180,7 @@ export class ConnectionDispatcher {
   private dispatchQueued(): void {
     const { queue } = this
     const nowMs = performance.now()
-    const isOverloaded = nowMs - (queue.oldest?.addedAtMs ?? nowMs) >= OVERLOAD_WAIT_MS
-    if (isOverloaded) queue.markOverloaded(nowMs)
+    const isOverloaded = queue.getWaitMs(nowMs) >= OVERLOAD_WAIT_MS
     // A worker that is free takes connections of any port.
     while (queue.size > 0 && this.pickWorker('proxy') !== undefined) {
       const connection = queue.take(nowMs) as Connection
@@ -205,6 +198,7 @@ export class ConnectionDispatcher {
     // Move the worker to the end of the map, so that ties are broken round-robin.
     this.workers.delete(worker.receiver)
     this.workers.set(worker.receiver, worker)
+    // During overload, a worker does not hurry to empty the queue, since a handoff is costly.
     const hasMore = this.queue.size > 0 && !isOverloaded
     worker.receiver.take({ id, port, tcpPort, hasMore, isOverloaded }, socket)
   }

@@ -74,7 +74,7 @@ export class WorkerPool {
   /** The running workers. */
   readonly workers = new WorkerGroup()
   private readonly options: WorkerPoolOptions
-  private readonly dispatcher = new ConnectionDispatcher()
+  readonly dispatcher = new ConnectionDispatcher()
   private readonly supervisor: WorkerSupervisor
   private readonly peerSnapshot = new PeerSnapshot()
   private readonly quotaUsage = new QuotaUsage()

@@ -126,7 +126,7 @@ test('Attempts: gives up after a bounded number of upstreams that cannot open a 
 test('Attempts: a request that times out before the agent could take it gets a 503', () => {
   const upstream = fakeUpstream()
   const { exchange } = started([upstream])
-  upstream.stream.isBacklogged = true
+  upstream.stream.overdue = 'unsent'
   vi.advanceTimersByTime(2 * TIMEOUT_MS)
   expect(exchange.replies).toMatchObject([{ status: 503, error: 'the agent is overloaded' }])
 })

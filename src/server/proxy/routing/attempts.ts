@@ -297,7 +297,8 @@ export class Attempts implements WithDeadline, WorkProgress {
   close(resetCode?: number): void {
     if (this.isClosed) return
     if (!this.isDone) {
-      this.reason = CLIENT_CLOSED.reason
+      this.localReply = this.overloadReply
+      this.reason = this.localReply?.error ?? CLIENT_CLOSED.reason
       this.cause = 'client_closed'
       this.stream?.reset(undefined, resetCode)
     } else if (this.stream instanceof ResumableStream && this.stream.isResetting) {
@@ -395,11 +396,17 @@ export class Attempts implements WithDeadline, WorkProgress {
       return
     }
     this.options.sharedState.waitingRequests.remove(this)
-    if (this.stream?.isBacklogged === true && this.isUnprocessed) {
-      const isRelayed = this.upstream?.nodeId !== undefined
-      return this.reply(isRelayed ? ERROR_REPLIES.overloaded : ERROR_REPLIES.agentOverloaded)
-    }
-    if (this.exchange.expired?.() !== true) this.reply(timeoutReply(this.options.timeoutMs))
+    const { overloadReply } = this
+    if (overloadReply && this.stream?.overdue === 'unsent' && this.isUnprocessed)
+      return this.reply(overloadReply)
+    if (this.exchange.expired?.() !== true)
+      this.reply({ ...timeoutReply(this.options.timeoutMs), outcome: overloadReply?.outcome })
+  }
+
+  /** Defined while the request is waiting for an overloaded agent, or the node that relays it. */
+  private get overloadReply(): LocalReply | undefined {
+    if (this.stream?.overdue === undefined) return undefined
+    return ERROR_REPLIES[this.upstream?.nodeId === undefined ? 'agentOverloaded' : 'overloaded']
   }
 
   /** `closed` is final, so that a request is released and reported only once. */

@@ -29,7 +29,7 @@ interface QueuedRequest {
 export class EndpointHolds {
   /** The waiting requests of each endpoint. Empty queues are removed. */
   private readonly queuesByEndpoint = new Map<RouteKey, FairQueue<QueuedRequest>>()
-  private readonly globalQueue = new FairQueue<QueuedRequest>(QUEUE_LENGTH_MAX)
+  private readonly globalQueue = new FairQueue<QueuedRequest>()
   private readonly holdMs: number
 
   /** `holdMs` is the maximum hold time. 0 disables holding. */
@@ -49,11 +49,11 @@ export class EndpointHolds {
     const deadlineMs = Math.max(holdOptions.deadlineMs ?? nowMs + this.holdMs, restartDeadlineMs)
     if (this.holdMs === 0 || deadlineMs <= nowMs) return undefined
     const client = clientNetwork(clientAddress)
-    const queue = this.queuesByEndpoint.get(routeKey) ?? new FairQueue(ENDPOINT_QUEUE_LENGTH_MAX)
+    const queue = this.queuesByEndpoint.get(routeKey) ?? new FairQueue()
     const dequeue = (): void => {
       clearTimeout(timer)
-      queue.remove(client, queuedRequest)
-      this.globalQueue.remove(client, queuedRequest)
+      queue.remove(ticket)
+      this.globalQueue.remove(globalTicket)
       if (queue.size === 0) this.queuesByEndpoint.delete(routeKey)
     }
     const queuedRequest = { dequeue, resume }
@@ -62,14 +62,14 @@ export class EndpointHolds {
       resume()
     }, deadlineMs - nowMs)
     this.queuesByEndpoint.set(routeKey, queue)
-    const endpointEviction = queue.add(client, queuedRequest)
-    endpointEviction?.dequeue()
-    const globalEviction =
-      endpointEviction === queuedRequest ? undefined : this.globalQueue.add(client, queuedRequest)
-    globalEviction?.dequeue()
-    if (endpointEviction === queuedRequest || globalEviction === queuedRequest) return undefined
-    endpointEviction?.resume()
-    globalEviction?.resume()
+    const ticket = queue.add(client, queuedRequest)
+    const globalTicket = this.globalQueue.add(client, queuedRequest)
+    const evicted =
+      queue.evictAbove(ENDPOINT_QUEUE_LENGTH_MAX, ticket) ??
+      this.globalQueue.evictAbove(QUEUE_LENGTH_MAX, globalTicket)
+    evicted?.dequeue()
+    if (evicted === queuedRequest) return undefined
+    evicted?.resume()
     return deadlineMs
   }
 

@@ -47,7 +47,7 @@ export function lostStreamReply(error: YamuxError, nodeId: string | undefined): 
     ...ERROR_REPLIES.unreachable,
     cause: STREAM_CAUSES[error.code] ?? connectionCause,
     // The stream exceeded a memory limit.
-    ...(STREAM_CAUSES[error.code] === 'refused' && { outcome: 'rate_limited' }),
+    ...(STREAM_CAUSES[error.code] === 'refused' && { outcome: 'overloaded' }),
     detail: nodePrefix + describeStreamError(error),
     isAfterData: error.isAfterData,
   }
@@ -75,7 +75,7 @@ export const TRUNCATED_RESPONSE: LocalReply = {
  */
 export const EVICTED_RESPONSE: LocalReply = {
   ...ERROR_REPLIES.unreachable,
-  outcome: 'rate_limited',
+  outcome: 'overloaded',
   isNodeFailure: true,
   resetCode: ErrorCode.enhanceYourCalm,
 }
@@ -101,7 +101,7 @@ export function parseReportedFailure({ status, headers }: ResponseHead): LocalRe
   if (failure === undefined) return undefined
   if (status === 503) {
     if (failure.cause !== 'refused') return undefined
-    return { ...ERROR_REPLIES.lowMemory, error: failure.reason, outcome: 'service_unreachable' }
+    return { ...ERROR_REPLIES.lowMemory, error: failure.reason }
   }
   if (status < 500) {
     if (failure.cause !== 'refused') return undefined

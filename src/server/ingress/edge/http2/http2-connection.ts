@@ -211,6 +211,7 @@ export class Http2Connection
   request(stream: Stream, head: RequestHead, hasBody: boolean): void {
     const { headersMax } = this.limits
     stream.client = this.uploadBudgetKey
+    this.quota.requestCount += 1
     const reply = this.handler.shed?.(this.socket, head)
     if (reply === undefined) {
       this.queuedRequests.push(new Http2Request(this, stream, { head, hasBody, headersMax }))
@@ -335,6 +336,7 @@ export class Http2Connection
       const request = this.queuedRequests.shift()
       if (request === undefined) return
       if (request.isClosed) continue
+      this.quota.requestCount += 1
       request.wasDispatched = true
       this.handler.request(request)
       if (this.queuedRequests.length > 0 && performance.now() >= deadlineMs) return
