@@ -31,10 +31,9 @@ test.each([
   },
 )
 
-test("withAgentRuntime: applies once, keeps the user's options, and leaves piped input alone", () => {
+test("withAgentRuntime: applies once, and keeps the user's options", () => {
   const own = { NODE_OPTIONS: '--v8-pool-size=4', MALLOC_ARENA_MAX: '2' }
   const env = withAgentRuntime(own, [])
   expect(env).toEqual({ ...own, NODE_OPTIONS: expect.stringMatching(/semi-space.*size=4$/) })
   expect(withAgentRuntime(env, [])).toBe(env)
-  expect(withAgentRuntime(own, ['--config.path', '/dev/stdin'])).toBe(own)
 })

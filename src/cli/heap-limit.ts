@@ -47,16 +47,12 @@ export function computeWorkerHeapLimitMib({
   return Math.max(Math.floor(bytesPerWorker / MIB), 16)
 }
 
-/**
- * Adds the runtime options of a small agent, unless the user or the unit has chosen its own. Input
- * from a pipe rules that out, because a re-executed process could not read it again.
- */
+/** Adds the runtime options of a small agent, unless the user or the unit has chosen its own. */
 export function withAgentRuntime(
   env: NodeJS.ProcessEnv,
   args: readonly string[],
 ): NodeJS.ProcessEnv {
-  const settings = [...args, ...Object.values(env)].join(' ')
-  if (/--max[-_]semi[-_]space|\/dev\/(stdin|fd)|\/proc\/self\/fd/.test(settings)) return env
+  if (/--max[-_]semi[-_]space/.test([...args, env['NODE_OPTIONS']].join(' '))) return env
   const options = `${AGENT_RUNTIME_ENV.NODE_OPTIONS} ${env['NODE_OPTIONS'] ?? ''}`.trim()
   return { ...AGENT_RUNTIME_ENV, ...env, NODE_OPTIONS: options }
 }
@@ -67,14 +63,19 @@ type Execve = (file: string, args: readonly string[], env: NodeJS.ProcessEnv) =>
 /**
  * Re-executes the process with heap settings that fit its container, if needed. V8 only reads them
  * at startup, and the image cannot set an agent's, because it also runs nodes.
- * Must be called before any files or sockets are opened.
+ * Must be called before any input is read, since a pipe cannot be read twice.
  */
 export function fitHeapToContainer(): void {
-  const { execve } = process as { execve?: Execve }
+  const { execve, permission } = process as {
+    execve?: Execve
+    permission?: NodeJS.ProcessPermission
+  }
   const { env, execPath, execArgv, argv } = process
   const { NODE_OPTIONS = '' } = env
-  // Re-executing would lose the IPC channel to the parent process.
-  if (execve === undefined || process.connected) return
+  if (execve === undefined || permission?.has('child') === false) return
+  // Re-executing would close the IPC channel, and any other descriptor above 2.
+  if (process.connected || /\/fd\/(?![012]\b)\d/.test([...argv, ...Object.values(env)].join(' ')))
+    return
   const targetMib = computeHeapLimitMib({
     constrainedBytes: getContainerLimit(),
     heapLimitBytes: getHeapStatistics().heap_size_limit,

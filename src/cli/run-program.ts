@@ -12,7 +12,6 @@ import type { Metrics } from '#io/metrics/metrics.ts'
 import { describeError } from '#std/errors.ts'
 import type { CommandContext } from '#io/command/command.ts'
 import { ExitCode } from '#io/command/exit-code.ts'
-import { fitHeapToContainer } from './heap-limit.ts'
 import { formatStatus, type ProgramStatus } from '#io/systemd/service-status.ts'
 import type { StateDirLock } from './state-dir-lock.ts'
 import { isInteractiveStop, type StopSignal, waitForStopSignal } from './stop-signal.ts'
@@ -83,13 +82,11 @@ export async function runProgram<Root extends Section, Config extends ProgramCon
     onSighup: bufferSighups(),
   }
   // Wait one full event-loop iteration, so that signals received during module loading are
-  // delivered. The process may re-execute itself next to change the heap limit, which would discard
-  // pending signals.
+  // delivered.
   const earlySignal = await Promise.race([
     signals.stopSignal,
     nextTurn().then(async () => nextTurn()),
   ])
-  if (earlySignal === undefined) fitHeapToContainer()
   options.context.useBestEffortOutput?.()
   const config = options.toProgramConfig(options.config)
   const log = openLog(config.log)
@@ -144,10 +141,15 @@ async function lockStateDir(
   const { stateDir: directory = '' } = config
   if (directory === '') return undefined
   const { StateDirLock } = await import('./state-dir-lock.ts')
-  const program = 'listeners' in config ? 'agent' : 'server'
+  const program = isAgent(config) ? 'agent' : 'server'
   const lock = new StateDirLock({ directory, program, logger })
   await lock.acquire()
   return lock
+}
+
+/** Tells an agent from a node. A forward counts as an agent. */
+function isAgent(config: object): boolean {
+  return 'connect' in config
 }
 
 /**
@@ -172,13 +174,15 @@ async function serve<Root extends Section, Config extends { readonly log: LogCon
   onSighup(() => void reloader.reload({ signal: 'SIGHUP' }))
   if (options.context.env['NOTIFY_SOCKET'] !== undefined) {
     const { notifySystemd } = await import('#io/systemd/notify-systemd.ts')
-    const isAgent = 'connect' in options.config
     // An agent stays ready while a previous listener or token serves in place of a refused one.
     const isPending = (): boolean =>
       !reloader.lastReloadSucceeded ||
       reloader.needsRestart ||
       (program.isReloadRefused === true && program.refusedEndpoints?.length === 0)
-    void notifySystemd(() => formatStatus(program, isAgent && isPending()), log.logger)
+    void notifySystemd(
+      () => formatStatus(program, isAgent(options.config) && isPending()),
+      log.logger,
+    )
   }
   void showSummary(program, options.context)
   // An agent whose reload was refused may have no socket left, but must wait for the next reload.
