@@ -91,10 +91,8 @@ jobs:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
         run: node scripts/publish.ts github "${GITHUB_REF_NAME#v}"
-      # This step is last, so that missing npm credentials do not hold back the rest.
+      # This step is last, so that a missing trusted publisher does not hold back the rest.
       - name: Publish to npm
         env:
-          # npm tries trusted publishing first, which needs no token.
-          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
           NPM_CONFIG_PROVENANCE: ${{ !github.event.repository.private }}
         run: node scripts/publish.ts npm "${GITHUB_REF_NAME#v}"

@@ -30,6 +30,7 @@ jobs:
           - export
           - fuzz
           - keycloak
+          - memory
           - oauth2-proxy
           - presence
           - quorum:faults
@@ -69,7 +70,7 @@ jobs:
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       # A cgroup can delegate its controllers only while it has no processes of its own.
       - name: Delegate cgroup controllers to nested containers
-        if: contains(fromJSON('["deploy", "systemd", "kubernetes"]'), matrix.suite)
+        if: contains(fromJSON('["deploy", "systemd", "kubernetes", "memory"]'), matrix.suite)
         shell: bash
         run: |
           cd /sys/fs/cgroup
@@ -77,6 +78,7 @@ jobs:
           mapfile -t pids <cgroup.procs
           for pid in "${pids[@]}"; do echo "$pid" >job/cgroup.procs; done
           sed -E 's/\S+/+&/g' cgroup.controllers >cgroup.subtree_control
+          echo PIKO_TEST_CGROUP=/ >>"$GITHUB_ENV"
       - run: .ci/scheduled "$SUITE"
         env:
           SUITE: ${{ matrix.suite }}

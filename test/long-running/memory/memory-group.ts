@@ -28,7 +28,10 @@ export class MemoryGroup {
     const own = readFileSync('/proc/self/cgroup', 'utf8')
     const v1Path = /:memory:(.*)/.exec(own)?.[1]
     this.isV1 = v1Path !== undefined
-    const parent = this.isV1 ? `memory${v1Path}` : /^0::(.*)/m.exec(own)[1]
+    // In v2, only a cgroup without processes can give its children a limit.
+    const parent = this.isV1
+      ? `memory${v1Path}`
+      : (process.env.PIKO_TEST_CGROUP ?? /^0::(.*)/m.exec(own)[1])
     this.path = join('/sys/fs/cgroup', parent, `piko-test-${process.pid}-${name}`)
     mkdirSync(this.path)
     try {
