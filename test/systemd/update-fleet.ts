@@ -126,7 +126,9 @@ export class Device extends Host {
 
   /** Runs one automatic check, and returns its log. */
   async update(): Promise<string> {
-    return this.must(`since=$(date +%s.%6N); systemctl start piko-update@app 2>/dev/null || true
+    // Unlike the timer, tests can exceed systemd's limit of five starts in ten seconds.
+    return this.must(`systemctl reset-failed piko-update@app 2>/dev/null || true
+      since=$(date +%s.%6N); systemctl start piko-update@app 2>/dev/null || true
       journalctl --sync; journalctl -t piko-update -o cat --since @$since`)
   }
 
