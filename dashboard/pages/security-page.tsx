@@ -97,7 +97,7 @@ function Ports({ limits }: LimitsProps): JSX.Element {
         <a href={buildHref(['access'])}>
           {tcpPorts.length > TCP_PORTS_SHOWN
             ? `All ${formatCount(tcpPorts.length)} TCP ports`
-            : 'Everything reachable without credentials'}
+            : 'Review public access'}
         </a>
       </p>
       {legacyNodeIds.length > 0 && (

@@ -39,7 +39,7 @@ const COLUMNS: readonly Column<TunnelDocument>[] = [
   { title: 'Agent', cell: ({ agent }) => <AgentName agent={agent} /> },
   { title: 'From', cell: ({ remote_addr: address }) => address },
   { title: 'Node', cell: ({ node_id: node }) => node },
-  { title: 'Connected', cell: ({ connected_at: since }) => <Age since={since} /> },
+  { title: 'Connected for', cell: ({ connected_at: since }) => <Age since={since} /> },
   {
     title: 'RTT',
     isNumber: true,

@@ -56,7 +56,7 @@ export function EventList(): JSX.Element {
         <li key={event.id}>
           <EventSummary event={event} />
           <span class="label number">
-            <Age since={event.timestamp} />
+            <Age since={event.timestamp} /> ago
           </span>
         </li>
       ))}

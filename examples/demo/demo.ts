@@ -152,6 +152,7 @@ export class Demo {
       this.options.endpointId,
       String(service),
       `--connect.url=http://${HOST}:${upstream}`,
+      `--connect.name=${name}`,
     ])
     await agent.waitForMessage('connected')
   }
