@@ -11,7 +11,7 @@ export interface MemoryCgroup {
 
 /** Returns undefined if the process cannot see its cgroup. `root` is the file system's root. */
 export function readMemoryCgroup(root = ''): MemoryCgroup | undefined {
-  const memberships = readText(`${root}/proc/self/cgroup`)
+  const memberships = readFileOrEmpty(`${root}/proc/self/cgroup`)
   const v1Path = /^\d+:(?:\w+,)*memory(?:,\w+)*:(\/.*)$/m.exec(memberships)?.[1]
   const path = v1Path ?? /^0::(\/.*)$/m.exec(memberships)?.[1]
   if (path === undefined) return undefined
@@ -19,7 +19,7 @@ export function readMemoryCgroup(root = ''): MemoryCgroup | undefined {
   // A container may see only the end of its path, and a v2 cgroup may lack the controller.
   const directories = listAncestors(posix.normalize(path)).map((ancestor) => mount + ancestor)
   const limitFile = v1Path === undefined ? 'memory.max' : 'memory.limit_in_bytes'
-  const own = directories.find((directory) => readText(`${directory}/${limitFile}`) !== '')
+  const own = directories.find((directory) => readFileOrEmpty(`${directory}/${limitFile}`) !== '')
   if (own === undefined) return undefined
   return v1Path === undefined ? readV2(own, directories) : readV1(own)
 }
@@ -50,13 +50,13 @@ function listAncestors(path: string): string[] {
 
 /** Reads a number from a file of the kernel. Returns undefined for `max`, and for any error. */
 export function readNumber(path: string, pattern = /^(\d+)/): number | undefined {
-  const digits = pattern.exec(readText(path))?.[1]
+  const digits = pattern.exec(readFileOrEmpty(path))?.[1]
   return digits === undefined ? undefined : Number(digits)
 }
 
-function readText(path: string): string {
+export function readFileOrEmpty(path: string): string {
   try {
-    return readFileSync(path, 'utf8')
+    return readFileSync(path, 'utf8').trim()
   } catch {
     // The file is missing or forbidden, or the process is out of file descriptors.
     return ''

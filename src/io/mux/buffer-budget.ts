@@ -49,6 +49,9 @@ export const STALLED_MS = 120_000
  * Other clients are judged as if the heavy clients held nothing. One client can therefore neither
  * slow down nor lock out the others, and its streams are reset when they need the room.
  *
+ * Agents and forwards set no size, so they refuse and reset only when their measured memory is
+ * full. There, one client can fill the memory for all.
+ *
  * This class only decides. The proxy throttles a client by pausing its HTTP/2 uploads, and a
  * resumable stream by retaining less for a replay.
  */

@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import {
   defineField,
@@ -7,6 +6,7 @@ import {
   type FieldKind,
 } from '../config/schema/field.ts'
 import { BUFFER_FRACTION, getMemoryLimit } from '../memory/memory-limit.ts'
+import { readFileOrEmpty } from '../memory/cgroup.ts'
 
 const WORKER_COUNT_MAX = 256
 
@@ -82,12 +82,4 @@ function readCpuQuota(): number | undefined {
 export function parseCpuMax(text: string): number | undefined {
   const [quota = Number.NaN, period = Number.NaN] = text.split(/\s+/).map(Number)
   return quota > 0 && period > 0 ? quota / period : undefined
-}
-
-function readFileOrEmpty(path: string): string {
-  try {
-    return readFileSync(path, 'utf8').trim()
-  } catch {
-    return ''
-  }
 }

@@ -31,7 +31,7 @@ export class BlockWriter {
   }
 
   /** Writes a string (§5.2), Huffman-encoded if that is shorter. */
-  readString(text: string): void {
+  writeString(text: string): void {
     const encodedBytes = huffmanBytes(text)
     if (encodedBytes < text.length) {
       this.integer(HUFFMAN_STRING, encodedBytes)

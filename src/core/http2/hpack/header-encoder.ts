@@ -83,11 +83,11 @@ export class HeaderEncoder {
     const representation = literal === INCREMENTAL_INDEXING && !fitsInTable ? NOT_INDEXED : literal
     const nameIndex = staticIndex === 0 ? this.#table.indexOfName(name) : staticIndex
     writer.integer(representation, nameIndex)
-    if (nameIndex === 0) writer.readString(name)
+    if (nameIndex === 0) writer.writeString(name)
     // Skip Huffman coding for credentials. They are long, random and sent with every request, so
     // compressing them is expensive and saves little.
     if (representation === NEVER_INDEXED) writer.writePlainString(value)
-    else writer.readString(value)
+    else writer.writeString(value)
     if (representation !== INCREMENTAL_INDEXING) return
     this.#table.add(
       createEntry(this.#table.at(nameIndex)?.name ?? copyString(name), copyString(value)),
