@@ -29,8 +29,11 @@ const PATCHES = {
   crashes: 'setInterval(() => { console.error("late crash"); process.exit(1) }, 6000)',
   hangs: `process.on('SIGTERM', () => {}); console.error('hanging')
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)`,
-  // The containers have no memory controller.
-  'low-memory': 'process.constrainedMemory = () => 400 * 2 ** 20',
+  // The containers have no memory controller. Without a cgroup, Piko asks Node for the limit.
+  'low-memory': `process.constrainedMemory = () => 400 * 2 ** 20
+    const files = require('node:fs'), read = files.readFileSync
+    files.readFileSync = (path, ...rest) =>
+      path === '/proc/self/cgroup' ? '' : read(path, ...rest)`,
 }
 const SSH = `ssh -tt -o StrictHostKeyChecking=no -o ProxyCommand='/opt/current forward stdio %h \
   --connect.url https://${DOMAIN} --connect.token-file client.token' app--ssh`
