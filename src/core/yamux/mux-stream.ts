@@ -85,6 +85,7 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
   hasCallerHeader = false
   isQueueCharged = true
   isAckDeferred = false
+  isAgentBusy = false
   backlogEntry: StreamOpener['backlogEntry']
   slot: StreamOpener['slot']
   nextInBucket: MuxStream | undefined
@@ -171,7 +172,7 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
   }
 
   get overdue(): Stream['overdue'] {
-    if (!this.host.ackBacklog.isOverdue(this)) return undefined
+    if (!this.host.ackBacklog.isOverdue(this)) return this.isAgentBusy ? 'relayed' : undefined
     return this.isIdle ? 'unsent' : 'unacknowledged'
   }
 

@@ -46,7 +46,9 @@ export interface Stream {
   acknowledge?(): void
 
   /** Set if the stream is waiting for an overloaded peer to accept it. */
-  readonly overdue?: 'unsent' | 'unacknowledged' | undefined
+  readonly overdue?: 'unsent' | 'unacknowledged' | 'relayed' | undefined
+  /** Set by the consumer of a relay stream while it waits for an overloaded agent of the peer. */
+  isAgentBusy?: boolean
 
   /** On a path, calls the peer's `onUnresponsive` to report that an earlier hop is silent. */
   reportUnresponsive?(): void

@@ -76,7 +76,7 @@ test('share links: the redirect never points to another host', async () => {
   const paths = ['//a.test/?', '/\\a.test?', '/\\/\\a.test?', '/.//a.test?', '/%2fa.test?', '/a&']
   for (const path of paths) {
     const { location } = (await visit(proxy, HOST, `${path}piko-link=${token}`)).headers
-    expect(location, path).toMatch(/^\//)
+    expect(location).toMatch(/^\//)
     expect(new URL(location, `https://${HOST}`)).toMatchObject({ host: HOST, search: '' })
   }
   const twice = await visit(proxy, HOST, `/?piko-link=${token}&a&piko-link=${token}`)

@@ -1,13 +1,31 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { connect } from 'node:http2'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { Tunnel } from '#server/tunnels/tunnel.ts'
 import { OVERLOAD_WAIT_MS } from '#std/overload-queue.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { send } from '../../support/http/http-client.ts'
-import { metricOf } from '../../support/piko/cluster.ts'
+import { metricOf, startCluster, waitForEndpoint } from '../../support/piko/cluster.ts'
 import { ENDPOINT, startAgent, startServer } from '../../support/piko/piko.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
+
+async function startService() {
+  const service = createServer((_, response) => response.end()).listen(0, '127.0.0.1')
+  onTestFinished(() => void service.close())
+  await once(service, 'listening')
+  return service
+}
+
+/** The nodes run in this thread, so their queues stand still too. */
+function pauseProcess() {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 4 * OVERLOAD_WAIT_MS)
+}
+
+async function listOverloadReasons(node) {
+  const { reasons } = await new ApiClient(node).get('getTraffic', { query: { endpoint: ENDPOINT } })
+  return reasons.filter(({ outcome }) => outcome === 'overloaded').map(({ reason }) => reason)
+}
 
 test.each([
   ['node', [], 16],
@@ -15,9 +33,7 @@ test.each([
 ])(
   'clients that give up waiting for the %s degrade their endpoint',
   async (culprit, flags, length) => {
-    const service = createServer((_, response) => response.end()).listen(0, '127.0.0.1')
-    onTestFinished(() => void service.close())
-    await once(service, 'listening')
+    const service = await startService()
     const node = await startServer(flags)
     const { upstream, proxy } = node.addresses
     await startAgent(upstream, service.address())
@@ -28,20 +44,67 @@ test.each([
       for (let i = 0; i < 250; i++)
         session.request({ 'x-piko-endpoint': ENDPOINT }).on('error', () => {})
     await once(service, 'request')
-    // The node runs in this thread, so its queues stand still too.
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 4 * OVERLOAD_WAIT_MS)
+    pauseProcess()
     await once(service, 'request')
     for (const session of sessions) session.destroy()
 
-    const read = async () =>
-      new ApiClient(node).get('getTraffic', { query: { endpoint: ENDPOINT } })
-    const reason = { outcome: 'overloaded', reason: `the ${culprit} is overloaded` }
     await expect
-      .poll(async () => (await read()).reasons)
-      .toContainEqual(expect.objectContaining(reason))
+      .poll(async () => listOverloadReasons(node))
+      .toContain(`the ${culprit} is overloaded`)
     for (const queue of ['request', 'agent'])
       await expect.poll(async () => metricOf(node, `piko_queue_length{queue="${queue}"}`)).toBe(0)
     expect((await send(proxy)).status).toBe(200)
     expect((await runPiko(`endpoint list -o table ${atNode(node)}`)).stdout).toContain('degraded')
+  },
+)
+
+/** An agent that accepts one request at a time, and a client of its own node or of another. */
+async function startSlowAgent(isRelayed) {
+  const service = await startService()
+  const flags = [
+    '--upstream.limits.max-unacked-streams=1',
+    '--proxy.http2.max-concurrent-streams=2000',
+  ]
+  const [owner, other] = await startCluster(2, { flags })
+  await startAgent(owner.addresses.upstream, service.address())
+  await waitForEndpoint(other, 'n1')
+  const entry = isRelayed ? other : owner
+  const session = connect(`http://127.0.0.1:${entry.addresses.proxy.port}`)
+  onTestFinished(() => session.destroy())
+  await once(session, 'remoteSettings')
+  const request = (length) =>
+    Array.from({ length }, () =>
+      session
+        .request({ 'x-piko-endpoint': ENDPOINT })
+        .on('error', () => {})
+        .resume(),
+    )
+  return { service, owner, entry, session, request }
+}
+
+test('the entry node blames overload for requests that it relayed to a busy agent', async () => {
+  const { service, entry, session, request } = await startSlowAgent(true)
+  request(500)
+  await once(service, 'request')
+  pauseProcess()
+  request(500)
+  for (let i = 0; i < 100; i++) await once(service, 'request')
+  session.destroy()
+  await expect.poll(async () => listOverloadReasons(entry)).toContain('the agent is overloaded')
+})
+
+test.each([false, true])(
+  'queued requests survive a new tunnel (relayed: %s)',
+  async (isRelayed) => {
+    const { service, owner, request } = await startSlowAgent(isRelayed)
+    const open = vi.spyOn(Tunnel.prototype, 'open')
+    onTestFinished(() => open.mockRestore())
+    const statuses = request(2_000).map(
+      async (stream) => (await once(stream, 'response'))[0][':status'],
+    )
+    while (open.mock.calls.length < 2_000) await once(service, 'request')
+    open.mock.contexts[0].renew()
+    expect(new Set(await Promise.all(statuses))).toEqual(new Set([200]))
+    await owner.log.logged('upstream disconnected')
   },
 )

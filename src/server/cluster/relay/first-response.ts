@@ -10,7 +10,7 @@ import type { Stream, StreamHandler } from '#core/yamux/session.ts'
 import { NOOP_STREAM_HANDLER } from '../../base/upstreams/connection-pin.ts'
 import type { TrafficKind, LocalUpstream } from '../../base/upstreams/upstream.ts'
 import { PlainRequestConverter } from './plain-request.ts'
-import { RelayVerdict } from './preamble.ts'
+import { RelayVerdict, RETRY_HERE } from './preamble.ts'
 import type { RelaySpan } from './relay-span.ts'
 
 interface SplicedTunnel {
@@ -19,7 +19,7 @@ interface SplicedTunnel {
   splicedHandlers: SplicedHandlers
 }
 
-type SplicedUpstream = Pick<LocalUpstream, 'confirms' | 'onDeclined'>
+type SplicedUpstream = Pick<LocalUpstream, 'confirms' | 'onDeclined' | 'isBusy'>
 
 /** Decides whether the node has the memory to relay a response, given its first bytes. */
 export type RelayAdmission = (method: string, response: Uint8Array, client: string) => boolean
@@ -94,6 +94,7 @@ export class FirstResponseHandler implements StreamHandler {
   ): void {
     const { relayStream, kind } = this
     this.upstream = upstream
+    if (upstream.isBusy === true) relayStream.confirm()
     const splicedHandlers = this.withTracing(spliceStreams(relayStream, tunnel))
     this.splicedTunnel = { tunnel, splicedHandlers }
     if (kind === 'connection') this.watchConnection(this.splicedTunnel)
@@ -153,7 +154,8 @@ export class FirstResponseHandler implements StreamHandler {
     const { refused, sibling, declined, forbidden } = RelayVerdict
     const { code, message, resetCode } = error
     if (code === 'declined') this.upstream?.onDeclined?.()
-    if (code === 'refused') refuse(this.relayStream, refused)
+    if (code === 'refused')
+      refuse(this.relayStream, refused, this.hasOtherUpstream() ? RETRY_HERE : '')
     else if (code === 'forbidden') refuse(this.relayStream, forbidden, message)
     else if (code === 'declined')
       refuse(this.relayStream, this.hasOtherUpstream() ? sibling : declined, message)

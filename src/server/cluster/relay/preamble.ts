@@ -287,7 +287,8 @@ function decodeRoutingFields(bytes: Uint8Array): PreambleDecodeResult {
  * - `sibling`: like `declined`, but that node has another upstream to retry on.
  * - `forbidden`: the request is not allowed on any upstream. Older nodes treat this as `refused`.
  *
- * The last three may be followed by a reason string, which older nodes ignore.
+ * The last three may be followed by a reason string, which older nodes ignore. Before the status
+ * byte, `Stream.confirm` reports that the upstream is overloaded. Older nodes ignore that too.
  */
 export const RelayVerdict = {
   taken: 0,
@@ -298,3 +299,6 @@ export const RelayVerdict = {
   path: 5,
 } as const
 export type RelayVerdict = (typeof RelayVerdict)[keyof typeof RelayVerdict]
+
+/** Follows the status `refused` if the node has another upstream to retry on. */
+export const RETRY_HERE = 'retry'

@@ -2,10 +2,10 @@ import { YamuxError } from '#core/yamux/errors.ts'
 import type { Stream, StreamHandler } from '#core/yamux/session.ts'
 import type { MuxConnection } from '#io/mux/mux-connection.ts'
 import type { Upstream } from '../../base/upstreams/upstream.ts'
-import { encodePreamble, RelayVerdict, type RelayPreamble } from './preamble.ts'
+import { encodePreamble, RelayVerdict, type RelayPreamble, RETRY_HERE } from './preamble.ts'
 
 /**
- * Called when an upstream on the peer fails to connect to its service. `hasOtherUpstream` is true
+ * Called when an upstream on the peer cannot deliver the request. `hasOtherUpstream` is true
  * if the peer has other upstreams to retry on.
  */
 export type ServiceUnreachableCallback = (hasOtherUpstream: boolean) => void
@@ -69,8 +69,13 @@ class RelayedResponse implements StreamHandler {
     this.onServiceUnreachable = onServiceUnreachable
   }
 
+  confirmed(): void {
+    if (this.stream !== undefined) this.stream.isAgentBusy = true
+  }
+
   data(bytes: Uint8Array): void {
     const stream = this.stream as Stream
+    stream.isAgentBusy = false
     const isPath = bytes[0] === RelayVerdict.path
     if (this.refusal !== undefined || (bytes[0] !== RelayVerdict.taken && !isPath)) {
       stream.consumed(bytes.length)
@@ -118,6 +123,7 @@ class RelayedResponse implements StreamHandler {
     const hasOtherUpstream = verdict === RelayVerdict.sibling
     const isDeclined = hasOtherUpstream || verdict === RelayVerdict.declined
     if (isDeclined) this.onServiceUnreachable(hasOtherUpstream)
+    else if (reason === RETRY_HERE) this.onServiceUnreachable(true)
     this.handler.reset(
       isDeclined
         ? new YamuxError('declined', reason === '' ? undefined : reason)

@@ -159,6 +159,7 @@ export class RelayedRequest implements StreamHandler {
           : RelayVerdict.declined
         handlerB.data(Uint8Array.of(verdict, ...bytes.subarray(1)))
       },
+      confirmed: () => this.relayStream.confirm(),
       end: () => handlerB.end(),
       drain: () => handlerB.drain(),
       reset: (error) => handlerB.reset(error),

@@ -406,7 +406,8 @@ export class Attempts implements WithDeadline, WorkProgress {
   /** Defined while the request is waiting for an overloaded agent, or the node that relays it. */
   private get overloadReply(): LocalReply | undefined {
     if (this.stream?.overdue === undefined) return undefined
-    return ERROR_REPLIES[this.upstream?.nodeId === undefined ? 'agentOverloaded' : 'overloaded']
+    const isAgent = this.upstream?.nodeId === undefined || this.stream.overdue === 'relayed'
+    return ERROR_REPLIES[isAgent ? 'agentOverloaded' : 'overloaded']
   }
 
   /** `closed` is final, so that a request is released and reported only once. */
@@ -488,7 +489,8 @@ export class Attempts implements WithDeadline, WorkProgress {
       route.triedNodes.clear()
       return this.attempt(route)
     }
-    if (this.attempt(route)) return true
+    // A tunnel that is replaced refuses its whole queue. Those retries add no load, and are free.
+    if (this.attempt(route, code === 'refused')) return true
     const isServed = this.options.sharedState.upstreams.isServed(routeKey)
     if (pinning === undefined || !isServed) return this.holdRequest(route)
     this.giveUp(route)
@@ -511,7 +513,7 @@ export class Attempts implements WithDeadline, WorkProgress {
     return this.attempt(route)
   }
 
-  private attempt(route: Route): boolean {
+  private attempt(route: Route, isFree = this.attemptCount === 0): boolean {
     const { upstreams, retryBudget } = this.options.sharedState
     const rejection = route.checkListeners?.()
     if (rejection === 'unknown') return false
@@ -521,7 +523,7 @@ export class Attempts implements WithDeadline, WorkProgress {
     }
     const upstream = upstreams.pick(route)
     if (upstream === undefined) return route.pinning?.abandon() === true
-    if (this.attemptCount > 0 && !retryBudget.tryWithdraw(route.routeKey)) return false
+    if (!isFree && !retryBudget.tryWithdraw(route.routeKey)) return false
     const result = openStream(upstream, upstreams, route, this.exchange)
     if (result === undefined) return false
     if ('forbidden' in result) this.reply(requestError(403, result.forbidden))
