@@ -18,7 +18,8 @@ async function startService() {
 }
 
 /** The nodes run in this thread, so their queues stand still too. */
-function pauseProcess() {
+async function pauseOnceQueued(node, queue) {
+  while ((await metricOf(node, `piko_queue_length{queue="${queue}"}`)) < 500);
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 4 * OVERLOAD_WAIT_MS)
 }
 
@@ -28,23 +29,22 @@ async function listOverloadReasons(node) {
 }
 
 test.each([
-  ['node', [], 16],
-  ['agent', ['--limits.load-shedding=false', '--upstream.limits.max-unacked-streams=1'], 1],
+  ['node', 'request', []],
+  ['agent', 'agent', ['--limits.load-shedding=false', '--upstream.limits.max-unacked-streams=1']],
 ])(
   'clients that give up waiting for the %s degrade their endpoint',
-  async (culprit, flags, length) => {
+  async (culprit, queueName, flags) => {
     const service = await startService()
     const node = await startServer(flags)
     const { upstream, proxy } = node.addresses
     await startAgent(upstream, service.address())
     await node.log.logged('upstream connected')
-    const sessions = Array.from({ length }, () => connect(`http://127.0.0.1:${proxy.port}`))
+    const sessions = Array.from({ length: 16 }, () => connect(`http://127.0.0.1:${proxy.port}`))
     await Promise.all(sessions.map(async (session) => once(session, 'remoteSettings')))
     for (const session of sessions)
       for (let i = 0; i < 250; i++)
         session.request({ 'x-piko-endpoint': ENDPOINT }).on('error', () => {})
-    await once(service, 'request')
-    pauseProcess()
+    await pauseOnceQueued(node, queueName)
     await once(service, 'request')
     for (const session of sessions) session.destroy()
 
@@ -58,11 +58,11 @@ test.each([
   },
 )
 
-/** An agent that accepts one request at a time, and a client of its own node or of another. */
+/** An agent that accepts four requests at a time, and a client of its own node or of another. */
 async function startSlowAgent(isRelayed) {
   const service = await startService()
   const flags = [
-    '--upstream.limits.max-unacked-streams=1',
+    '--upstream.limits.max-unacked-streams=4',
     '--proxy.http2.max-concurrent-streams=2000',
   ]
   const [owner, other] = await startCluster(2, { flags })
@@ -83,10 +83,9 @@ async function startSlowAgent(isRelayed) {
 }
 
 test('the entry node blames overload for requests that it relayed to a busy agent', async () => {
-  const { service, entry, session, request } = await startSlowAgent(true)
-  request(500)
-  await once(service, 'request')
-  pauseProcess()
+  const { service, owner, entry, session, request } = await startSlowAgent(true)
+  request(1_500)
+  await pauseOnceQueued(owner, 'agent')
   request(500)
   for (let i = 0; i < 100; i++) await once(service, 'request')
   session.destroy()
