@@ -11,7 +11,9 @@ import { ENDPOINT, startAgent, startServer } from '../../support/piko/piko.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 
 async function startService() {
-  const service = createServer((_, response) => response.end()).listen(0, '127.0.0.1')
+  const service = createServer(({ url }, response) =>
+    url === '/unanswered' ? service.emit('unanswered') : response.end(),
+  ).listen(0, '127.0.0.1')
   onTestFinished(() => void service.close())
   await once(service, 'listening')
   return service
@@ -86,8 +88,8 @@ test('the entry node blames overload for requests that it relayed to a busy agen
   const { service, owner, entry, session, request } = await startSlowAgent(true)
   request(1_500)
   await pauseOnceQueued(owner, 'agent')
-  request(500)
-  for (let i = 0; i < 100; i++) await once(service, 'request')
+  session.request({ 'x-piko-endpoint': ENDPOINT, ':path': '/unanswered' }).on('error', () => {})
+  await once(service, 'unanswered')
   session.destroy()
   await expect.poll(async () => listOverloadReasons(entry)).toContain('the agent is overloaded')
 })
