@@ -1,19 +1,15 @@
 #!/usr/bin/env node
-import { fitHeapToContainer } from './cli/heap-limit.ts'
 import { prepareForHangup } from './cli/terminal-hangup.ts'
 
 // Install no-op handlers before loading any command. By default, SIGUSR1 opens Node's debugger to
 // every user on the machine, and SIGUSR2 terminates the process.
 for (const signal of ['SIGUSR1', 'SIGUSR2'] as const) process.on(signal, () => {})
 
-// This precedes the handlers below, because re-executing would discard a signal that they caught.
-const isLongRunning = /^(server|agent|forward)$/.test(process.argv[2] ?? '')
-if (isLongRunning) fitHeapToContainer()
-
 // Workers ignore these signals, because terminals and service managers send them to the whole
 // process group. Long-running commands install their own handlers before the first event-loop
 // iteration (run-program.ts), so they also receive signals that arrived while modules were loading.
 const isWorker = process.env['PIKO_WORKER'] !== undefined
+const isLongRunning = /^(server|agent|forward)$/.test(process.argv[2] ?? '')
 if (isWorker || process.pid === 1 || isLongRunning) {
   for (const [signal, code] of Object.entries({ SIGHUP: 129, SIGINT: 130, SIGTERM: 143 })) {
     process.on(signal, () => {
@@ -32,6 +28,9 @@ async function main(): Promise<number> {
   if (process.env['PIKO_WORKER'] === 'resolver') {
     return (await import('./agent/network/resolver-process.ts')).runResolver()
   }
+  // `piko forward stdio` needs little memory, and must start quickly.
+  if (isLongRunning && process.argv[3] !== 'stdio')
+    await (await import('./cli/heap-limit.ts')).fitHeapToContainer()
   const { run } = await import('./cli/run.ts')
   const { shouldUseColor } = await import('./io/log/terminal.ts')
   const { StandardStreams } = await import('./cli/standard-streams.ts')

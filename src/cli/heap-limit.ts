@@ -1,5 +1,6 @@
 import { execFileSync, spawn } from 'node:child_process'
 import { isSea } from 'node:sea'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { getHeapStatistics } from 'node:v8'
 import { getInheritedDescriptors } from '#io/net/socket/inherited-sockets.ts'
 import { getNotifyCommand } from '#io/systemd/notify-command.ts'
@@ -65,7 +66,7 @@ type Execve = (file: string, args: readonly string[], env: NodeJS.ProcessEnv) =>
  * at startup, and the image cannot set an agent's, because it also runs nodes.
  * Must be called before any input is read, since a pipe cannot be read twice.
  */
-export function fitHeapToContainer(): void {
+export async function fitHeapToContainer(): Promise<void> {
   const { execve, permission } = process as {
     execve?: Execve
     permission?: NodeJS.ProcessPermission
@@ -87,6 +88,8 @@ export function fitHeapToContainer(): void {
   const isContainer = process.pid === 1 || getContainerLimit() > 0
   if (isContainer && argv[2] === 'agent') newEnv = withAgentRuntime(newEnv, args)
   if (newEnv === env) return
+  // A full event-loop iteration delivers pending signals, which re-executing would discard.
+  await nextTurn().then(async () => nextTurn())
   if (getInheritedDescriptors().length > 0) replaceMainProcess([execPath, ...args], newEnv)
   else execve(execPath, [execPath, ...args], newEnv)
 }
