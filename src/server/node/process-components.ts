@@ -230,7 +230,7 @@ export abstract class ProcessComponents extends RoutingServices implements NodeS
       proxyTimeoutMs: config.proxy.timeoutMs,
       limits: config.upstream.limits,
       ...this.limits.forPort('upstream'),
-      agentWork: this.limits.overload,
+      agentWork: this.limits.overload.agentWork,
       outageTimeoutMs: config.stream.outageTimeoutMs,
       windowBytesMax: config.stream.maxWindowSize,
       isResumeEnabled: config.stream.resume && config.stream.outageTimeoutMs > 0,

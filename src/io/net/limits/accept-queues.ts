@@ -54,7 +54,7 @@ export class AcceptQueues {
       if (overload.isSheddingEnabled) this.closeExpired()
     }
     this.clients = new PacedQueue(startClient, overload.schedule)
-    this.agents = new PacedQueue(({ start }) => start(), overload.schedule)
+    this.agents = new PacedQueue(({ start }) => start(), overload.agentWork.schedule)
   }
 
   add(socket: Socket, agents: 'all' | HelloFilter | undefined): void {

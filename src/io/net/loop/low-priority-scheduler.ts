@@ -1,7 +1,7 @@
 import { OVERLOAD_WAIT_MS } from '#std/overload-queue.ts'
 
 /** A listen backlog that has not been empty for this long is flooded. */
-const FLOOD_MS = 2_000
+export const FLOOD_MS = 2_000
 
 /** How long to wait for a connection that another process has announced. */
 const HANDOFF_WAIT_MS = 20
@@ -18,13 +18,19 @@ const HANDOFF_WAIT_MS = 20
  */
 export class LowPriorityScheduler {
   private readonly batches: (() => void)[] = []
-  private creditMs = OVERLOAD_WAIT_MS
+  private readonly creditMsMax: number
+  private creditMs: number
   private lastRunMs = 0
   private isYielding = false
   private hasAccepted = false
   private handoffDeadlineMs = 0
   /** Since when every iteration has accepted a connection. */
   private acceptingSinceMs: number | undefined
+
+  /** `creditMsMax` is the longest time that batches yield without a break. */
+  constructor(creditMsMax = OVERLOAD_WAIT_MS) {
+    this.creditMs = this.creditMsMax = creditMsMax
+  }
 
   /** Whether connections have been arriving faster than the process can accept them. */
   get isFlooded(): boolean {
@@ -51,7 +57,7 @@ export class LowPriorityScheduler {
     const nowMs = performance.now()
     if (nowMs - this.lastRunMs >= FLOOD_MS) this.acceptingSinceMs = undefined
     const creditMs = this.creditMs + (nowMs - this.lastRunMs) * (this.isYielding ? -1 : 1)
-    this.creditMs = Math.max(-OVERLOAD_WAIT_MS, Math.min(creditMs, OVERLOAD_WAIT_MS))
+    this.creditMs = Math.max(-this.creditMsMax, Math.min(creditMs, this.creditMsMax))
     this.lastRunMs = nowMs
     const expectsHandoff = nowMs < this.handoffDeadlineMs
     const isAccepting = this.hasAccepted || expectsHandoff
