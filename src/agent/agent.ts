@@ -157,7 +157,7 @@ export class Agent implements Reloadable<AgentConfig> {
     this.options = options
     this.isPrimary = workerIndex === 0
     this.logger = logger
-    this.metrics.withLog(logger).watchQueues('stream', () => [STREAM_QUEUE.queue])
+    this.metrics.withLog(logger).watchQueues('stream', () => [STREAM_QUEUE])
     manageMemory(CLIENT_BUDGET.memory, {
       gc: this.muxSharedState.youngGc,
       metrics: this.metrics,

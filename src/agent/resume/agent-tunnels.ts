@@ -50,7 +50,7 @@ export class AgentTunnels extends TunnelGroup {
     super(options.resumes === undefined ? options : { ...options, announcement }, {
       accepted: (...args) => {
         if (STREAM_QUEUE.tryAdmit()) accept(...args)
-        else STREAM_QUEUE.add(args[0], options.endpointId, () => accept(...args))
+        else STREAM_QUEUE.defer(args[0], options.endpointId, () => accept(...args))
       },
       onConnected: () => handler.onConnected(),
       onReconnected: () => handler.onReconnected?.(),

@@ -42,7 +42,7 @@ function setUp() {
   }
   const node = createSession('server', { onPeerOverloaded })
   const agent = createSession('client', {
-    onStreamAccepted: (stream) => queue.add(stream, 'e', () => stream.attach(handler)),
+    onStreamAccepted: (stream) => queue.defer(stream, 'e', () => stream.attach(handler)),
   })
   const exchangeFrames = () => {
     node.session.receive(Buffer.concat(agent.output.splice(0)), clock.nowMs)

@@ -10,28 +10,22 @@ export const STREAMS_PER_ITERATION = 64
  * A stream is acknowledged only when it starts. Nodes of every version limit their unacknowledged
  * streams, so this queue stays short, and the rest of the load waits on the nodes.
  */
-export class StreamQueue {
-  readonly queue = new PacedQueue((start: () => void) => start(), undefined, {
-    size: STREAMS_PER_ITERATION,
-    gatherMsMax: 0,
-  })
-
-  /** Returns true if a new stream may start now. Otherwise, call `add`. */
-  tryAdmit(): boolean {
-    return this.queue.tryAdmit()
+export class StreamQueue extends PacedQueue<() => void> {
+  constructor() {
+    super((start) => start(), undefined, { size: STREAMS_PER_ITERATION })
   }
 
   /** Calls `accept`, which must attach a handler or reset the stream, when it is its turn. */
-  add(stream: Stream, listener: string, accept: () => void): void {
+  defer(stream: Stream, listener: string, accept: () => void): void {
     const chunks: Uint8Array[] = []
     const start = (): void => {
-      this.queue.remove(entry)
+      this.remove(entry)
       accept()
       stream.acknowledge?.()
       const bytes = chunks.length > 1 ? Buffer.concat(chunks) : chunks[0]
       if (bytes !== undefined) stream.redeliver?.(bytes)
     }
-    const entry = this.queue.add(start, [listener])
+    const entry = this.add(start, [listener])
     stream.isAckDeferred = true
     stream.attach({
       data: (bytes) => {
@@ -42,7 +36,7 @@ export class StreamQueue {
       onEarlyEnd: start,
       end: () => {},
       drain: () => {},
-      reset: () => void this.queue.abandon(entry, performance.now()),
+      reset: () => void this.abandon(entry, performance.now()),
     })
   }
 }

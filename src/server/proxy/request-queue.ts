@@ -98,7 +98,6 @@ export class RequestQueue {
     this.queue = new PacedQueue(start, schedule, {
       size: REQUESTS_PER_ITERATION,
       workMsMax: START_MS_PER_ITERATION,
-      gatherMsMax: 0,
     })
     options.metrics.watchQueues('request', () => [this.queue])
   }

@@ -61,7 +61,7 @@ test('PacedQueue: handles batches of the configured size', () => {
   const queue = new PacedQueue(
     (item) => handled.push(item),
     (runBatch) => scheduled.push(runBatch),
-    { size: 6, gatherMsMax: 0 },
+    { size: 6 },
   )
   for (const item of 'abcdefg') queue.gather(item)
   scheduled.shift()()

@@ -4,8 +4,8 @@ export interface BatchLimits {
   readonly size: number
   /** A batch also ends once its items have taken this long, since their cost varies widely. */
   readonly workMsMax?: number
-  /** A batch is no longer held once its first item has waited this long. */
-  readonly gatherMsMax: number
+  /** How long `gather` may hold a batch. */
+  readonly gatherMsMax?: number
 }
 
 const DEFAULT_LIMITS: BatchLimits = { size: 4, gatherMsMax: 5 }
@@ -86,7 +86,7 @@ export class PacedQueue<Item> extends OverloadQueue<Item> {
    * code in the CPU cache.
    */
   gather(item: Item, keys?: readonly string[]): QueueEntry<Item> {
-    if (this.size === 0) this.gatherUntilMs = performance.now() + this.limits.gatherMsMax
+    if (this.size === 0) this.gatherUntilMs = performance.now() + (this.limits.gatherMsMax ?? 0)
     this.isGathering = this.size + 1 < this.limits.size
     return this.add(item, keys)
   }
