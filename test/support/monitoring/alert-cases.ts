@@ -23,6 +23,8 @@ const OF_AGENT = 'job="agents", instance="a1"'
 
 /** A counter that grows by this much each minute. */
 const growing = (step: number) => `0+${step}x120`
+/** A counter that grew for one minute, five minutes ago. */
+const ENDED_SPIKE = '0x114 10 20x4'
 const constant = (value: number) => `${value}x120`
 
 /** One case for each alert of deploy/monitoring/alerts. */
@@ -75,6 +77,7 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     fires: { [`piko_proxy_retries_total{${OF_NODE}, result="denied"}`]: growing(1) },
     silent: {
       [`piko_proxy_retries_total{${OF_NODE}, result="sent"}`]: growing(1),
+      [`piko_proxy_retries_total{${OF_NODE}, result="denied"}`]: ENDED_SPIKE,
       [`piko_proxy_retries_total{${OF_SHARING}, result="denied"}`]: growing(1),
       [`piko_proxy_share_retries_denied_total{${OF_SHARING}}`]: growing(1),
     },
@@ -192,6 +195,7 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     silent: {
       [`piko_limits_exceeded_total{${OF_NODE}, limit="proxy.http.read_header_timeout"}`]:
         growing(1),
+      [`piko_limits_exceeded_total{${OF_NODE}, limit="overload"}`]: ENDED_SPIKE,
     },
     labels: { ...NODE, limit: 'open_files' },
   },

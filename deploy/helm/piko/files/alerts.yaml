@@ -44,7 +44,7 @@ groups:
           sum by (job) (rate((
             piko_proxy_retries_total{result="denied"} - ignoring (result) piko_proxy_share_retries_denied_total
               or ignoring (result) piko_proxy_retries_total{result="denied"}
-          )[5m:15s])) > 0
+          )[3m:15s])) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -166,11 +166,12 @@ groups:
           description: Each connection and tunnel uses a file descriptor. When they run out, new connections are refused.
           runbook_url: docs/manage/runbooks/files-near-limit.md
 
+      # The window is shorter than `for`. Otherwise a spike that has ended would still fire the alert.
       - alert: PikoLimitReached
         expr: |
           sum by (job, instance, limit) (rate(piko_limits_exceeded_total{
             limit=~"open_files|memory|overload|limits.max_buffered_bytes|(proxy|upstream).limits.max_(connections|tunnels)"
-          }[5m])) > 0
+          }[3m])) > 0
         for: 5m
         labels: { severity: critical }
         annotations:
