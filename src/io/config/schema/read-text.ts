@@ -1,9 +1,11 @@
-import { closeSync, openSync, readSync } from 'node:fs'
+import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs'
 import { errorCode, describeError } from '#std/errors.ts'
 
 const MIB = 1_048_576
 /** Shared by all reads, since token files are read for every connection. */
 const CHUNK = Buffer.alloc(16_384)
+/** What each pipe last delivered, by path. */
+const PIPE_CONTENTS = new Map<string, Buffer>()
 
 const REASONS: Readonly<Record<string, string>> = {
   ENOENT: 'no such file',
@@ -24,16 +26,23 @@ export type FileText = { readonly text: string } | FileError
 
 /**
  * Reads a configuration file, key file or pipe, up to a size limit. The default limit is over a
- * thousand times the size of a large configuration.
+ * thousand times the size of a large configuration. Only the first read of a pipe waits for a
+ * writer, because waiting blocks the process. Without a new writer, the content stays the same.
  */
 export function readBytes(path: string, maxMib = 1): { readonly bytes: Buffer } | FileError {
   let fd: number | undefined
   try {
-    fd = openSync(path, 'r')
+    const previous = PIPE_CONTENTS.get(path)
+    fd = openSync(path, previous === undefined ? 'r' : constants.O_RDONLY | constants.O_NONBLOCK)
     const chunks: Buffer[] = []
     for (let totalBytes = 0; totalBytes <= maxMib * MIB;) {
-      const count = readSync(fd, CHUNK)
-      if (count === 0) return { bytes: Buffer.concat(chunks) }
+      const count = readChunk(fd)
+      if (count === 0) {
+        if (!fstatSync(fd).isFIFO()) return { bytes: Buffer.concat(chunks) }
+        const bytes = totalBytes === 0 && previous !== undefined ? previous : Buffer.concat(chunks)
+        PIPE_CONTENTS.set(path, bytes)
+        return { bytes }
+      }
       chunks.push(Buffer.from(CHUNK.subarray(0, count)))
       totalBytes += count
     }
@@ -43,6 +52,18 @@ export function readBytes(path: string, maxMib = 1): { readonly bytes: Buffer } 
     return { refused: `cannot be read: ${REASONS[code ?? ''] ?? describeError(error)}`, code }
   } finally {
     if (fd !== undefined) closeSync(fd)
+  }
+}
+
+/** Reads into CHUNK. EAGAIN means that a writer has opened the pipe, and is about to write. */
+function readChunk(fd: number): number {
+  for (;;) {
+    try {
+      return readSync(fd, CHUNK)
+    } catch (error) {
+      if (errorCode(error) !== 'EAGAIN') throw error
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1)
+    }
   }
 }
 
