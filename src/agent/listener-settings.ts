@@ -141,7 +141,7 @@ export const listenerFields = {
     required: true,
     help:
       'Timeout for the service to start its response, measured from the last request byte ' +
-      'that it accepted. On timeout, the client gets a 504. If unset, a request’s ' +
+      'that the agent sent. On timeout, the client gets a 504. If unset, a request’s ' +
       'grpc-timeout header can extend the timeout up to 1h. tcp and tls listeners use this ' +
       'setting as their connect timeout, with a separate default of 10s.',
   }),
