@@ -178,8 +178,9 @@ test.each([1, 2])(
         { text: expect.stringContaining(`could bypass ${words}`) },
         { open: false },
       ])
-      // All workers have responded, so they have the write.
-      peer.send('HTTP/1.1 200 Confidential\r\nContent-Length: 0\r\n\r\n')
+      // All workers have responded, so they have the write. Their reset may not have reached the
+      // agent yet, which would then reuse this connection for the next request.
+      peer.send('HTTP/1.1 200 Confidential\r\nConnection: close\r\nContent-Length: 0\r\n\r\n')
       expect(await inside.rest()).not.toContain('Confidential')
       expect(await (await dialAsUnknownPeer(addresses.gossip)).rest()).toBe('')
       await api.get(remove, { params })
