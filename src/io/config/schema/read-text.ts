@@ -6,8 +6,11 @@ const MIB = 1_048_576
 const CHUNK = Buffer.alloc(16_384)
 /** What each pipe last delivered, by path. */
 const PIPE_CONTENTS = new Map<string, Buffer>()
+/** How long a running process may block on a pipe's writer. */
+const PIPE_WAIT_MS = 2_000
 
 const REASONS: Readonly<Record<string, string>> = {
+  EAGAIN: `the pipe's writer did not close it within ${PIPE_WAIT_MS / 1000} s`,
   ENOENT: 'no such file',
   EISDIR: 'it is a directory',
   EACCES: 'permission denied',
@@ -35,8 +38,9 @@ export function readBytes(path: string, maxMib = 1): { readonly bytes: Buffer } 
     const previous = PIPE_CONTENTS.get(path)
     fd = openSync(path, previous === undefined ? 'r' : constants.O_RDONLY | constants.O_NONBLOCK)
     const chunks: Buffer[] = []
+    const deadlineMs = performance.now() + PIPE_WAIT_MS
     for (let totalBytes = 0; totalBytes <= maxMib * MIB;) {
-      const count = readChunk(fd)
+      const count = readChunk(fd, deadlineMs)
       if (count === 0) {
         if (!fstatSync(fd).isFIFO()) return { bytes: Buffer.concat(chunks) }
         const bytes = totalBytes === 0 && previous !== undefined ? previous : Buffer.concat(chunks)
@@ -56,12 +60,12 @@ export function readBytes(path: string, maxMib = 1): { readonly bytes: Buffer } 
 }
 
 /** Reads into CHUNK. EAGAIN means that a writer has opened the pipe, and is about to write. */
-function readChunk(fd: number): number {
+function readChunk(fd: number, deadlineMs: number): number {
   for (;;) {
     try {
       return readSync(fd, CHUNK)
     } catch (error) {
-      if (errorCode(error) !== 'EAGAIN') throw error
+      if (errorCode(error) !== 'EAGAIN' || performance.now() > deadlineMs) throw error
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1)
     }
   }
