@@ -312,8 +312,10 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
 
   onCredit(byteCount: number): void {
     this.sender.onCredit(byteCount)
+    if (this.isClosed) return
     // New credit shows that the peer is still delivering the bytes it received.
-    if (this.isFinishing && !this.isClosed) this.renewHalfCloseTimeout()
+    if (this.isFinishing) this.renewHalfCloseTimeout()
+    this.handler?.onCredit?.()
   }
 
   /** Handles the peer's FIN. Returns false if it is a duplicate. */

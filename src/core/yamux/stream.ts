@@ -153,6 +153,8 @@ export interface StreamHandler {
   end(): void
   /** Called after `write` returned false, once all bytes are sent and more may be written. */
   drain(): void
+  /** Called when the peer returns flow-control credit, because it has consumed sent bytes. */
+  onCredit?(): void
   /**
    * Called when the peer stops responding, so the stream may stall for minutes. A consumer that
    * cannot wait should reset the stream and treat `error` as the cause. Otherwise the stream

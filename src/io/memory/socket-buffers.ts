@@ -13,6 +13,8 @@ const RTT_INDEX = 37
 /** Small buffers cost more CPU time, so a few sockets share this fraction of the memory. */
 const SHARED_FRACTION = 1 / 128
 const UNSENT_BYTES = { min: 32 * 1024, max: 1024 * 1024 }
+/** The response timeout already runs while a service reads this last part of an upload. */
+export const SERVICE_UNSENT_BYTES_MAX = 128 * 1024
 /** The kernel caps this size at `rmem_max`, and then doubles it to allow for its own overhead. */
 const RECEIVE_BYTES = { min: 48 * 1024, max: 512 * 1024 }
 /** Up to this round-trip time, even the smallest receive buffer carries 500 Mbit/s. */
@@ -37,10 +39,10 @@ export class SocketBuffers {
   }
 
   /** Limits unsent data. Data in flight does not count, so a distant peer keeps its throughput. */
-  limitUnsent(socket: LimitedSocket): void {
+  limitUnsent(socket: LimitedSocket, unsentBytesMax = Infinity): void {
     if (socket[LIMITED] !== undefined) return
     socket[LIMITED] = 'unsent'
-    const byteCount = this.getSize(UNSENT_BYTES)
+    const byteCount = Math.min(unsentBytesMax, this.getSize(UNSENT_BYTES))
     this.libc.setSocketOption(getDescriptor(socket), IPPROTO_TCP, TCP_NOTSENT_LOWAT, byteCount)
   }
 
@@ -48,9 +50,9 @@ export class SocketBuffers {
    * Also limits the receive buffer if the peer is nearby, since it gets one buffer per round trip.
    * The kernel's RTT tells, whereas the connect time would include a busy event loop's delay.
    */
-  limitBoth(socket: LimitedSocket): void {
+  limitBoth(socket: LimitedSocket, unsentBytesMax?: number): void {
     if (socket[LIMITED] === 'both') return
-    this.limitUnsent(socket)
+    this.limitUnsent(socket, unsentBytesMax)
     socket[LIMITED] = 'both'
     const { libc, tcpInfo } = this
     const fd = getDescriptor(socket)

@@ -24,6 +24,8 @@ export interface FakeStream extends Stream {
   sendEnd(): void
   /** The peer reopens the flow control window. */
   drained(): void
+  /** The peer consumed bytes, and returns their credit. */
+  onCredit(): void
   /** The peer accepted the stream. */
   opened(): void
   /** The peer reached its service. */
@@ -82,6 +84,7 @@ export function fakeStream(first: StreamHandler): FakeStream {
     },
     opened: () => handler.opened?.(),
     confirmed: () => handler.confirmed?.(),
+    onCredit: () => handler.onCredit?.(),
     fail: (code: YamuxErrorCode, resetCode?: number) => {
       if (isClosed) return
       isClosed = true

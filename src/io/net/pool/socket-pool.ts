@@ -4,6 +4,7 @@ import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import { FairQueue } from '#std/fair-queue.ts'
 import type { HostPort } from '#std/host-port.ts'
 import type { ProcessMemory } from '../../memory/process-memory.ts'
+import { SERVICE_UNSENT_BYTES_MAX } from '../../memory/socket-buffers.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
 import { ConnectionLimit } from './connection-limit.ts'
 import type { HandshakeQueue } from './handshake-queue.ts'
@@ -261,9 +262,13 @@ export class SocketPool {
     const pooledSocket: PooledSocket = new PooledSocket(undefined, this.options.flusher, this.quota)
     pooledSocket.onIdleClose = () => this.recordIdleClose(pooledSocket)
     this.setMaxAge(pooledSocket)
-    this.options.budget?.memory.sockets?.limitBoth(socket)
+    this.limitBuffers(socket)
     pooledSocket.connect(socket)
     this.release(pooledSocket)
+  }
+
+  private limitBuffers(socket: Socket): void {
+    this.options.budget?.memory.sockets?.limitBoth(socket, SERVICE_UNSENT_BYTES_MAX)
   }
 
   /**
@@ -339,7 +344,7 @@ export class SocketPool {
     const stopTimer = (): void => clearTimeout(timer)
     let cancel = dialer.dial({ ...address, host }, options, (outcome) => {
       cancel = () => {}
-      if (outcome instanceof Socket) this.options.budget?.memory.sockets?.limitBoth(outcome)
+      if (outcome instanceof Socket) this.limitBuffers(outcome)
       if (tls === undefined || !(outcome instanceof Socket)) {
         stopTimer()
         return done(outcome)

@@ -168,6 +168,7 @@ class ThrottledStream implements Stream {
   private readonly peerHandler: Required<Omit<StreamHandler, 'onEarlyEnd'>> = {
     opened: () => this.handler.opened?.(),
     confirmed: () => this.handler.confirmed?.(),
+    onCredit: () => this.handler.onCredit?.(),
     onUnresponsive: (error) => this.handler.onUnresponsive?.(error),
     data: (bytes) => {
       this.inboundReservation.use(bytes.length)

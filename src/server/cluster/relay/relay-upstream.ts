@@ -99,6 +99,10 @@ class RelayedResponse implements StreamHandler {
     this.handler.drain()
   }
 
+  onCredit(): void {
+    this.handler.onCredit?.()
+  }
+
   onUnresponsive(error: YamuxError): void {
     if (this.refusal === undefined) this.handler.onUnresponsive?.(error)
     else this.handleRefusal(this.refusal)

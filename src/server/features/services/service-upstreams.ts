@@ -260,6 +260,7 @@ class ServiceUpstream implements LocalUpstream {
     const watchingHandler: Required<Omit<StreamHandler, 'onEarlyEnd'>> = {
       opened: () => handler.opened?.(),
       confirmed: () => handler.confirmed?.(),
+      onCredit: () => handler.onCredit?.(),
       onUnresponsive: (error) => handler.onUnresponsive?.(error),
       data: (bytes) => handler.data(bytes),
       end: () => handler.end(),

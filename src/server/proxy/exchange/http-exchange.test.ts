@@ -329,6 +329,19 @@ describe('timeouts', () => {
     expect(client.sent).toBe('')
   })
 
+  test('HttpExchange: the response timeout restarts while the upstream consumes a body that was sent', async () => {
+    const { client, upstream } = await exchanged(`${POST}0123456789`)
+    for (let i = 0; i < 3; i++) {
+      vi.advanceTimersByTime(TIMEOUT_MS - 200)
+      upstream.stream.onCredit()
+    }
+    await settled()
+    expect(client.sent).toBe('')
+    vi.advanceTimersByTime(TIMEOUT_MS + 200)
+    await settled()
+    expect(client.sent).toContain('HTTP/1.1 504')
+  })
+
   test('HttpExchange: a request body slowed by upstream backpressure does not trigger the slow-body timeout', async () => {
     const { client, upstream, slowBodyMonitor, exceeded } = await exchanged(POST)
     upstream.stream.hasRoom = false

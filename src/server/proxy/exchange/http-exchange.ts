@@ -217,6 +217,10 @@ export class HttpExchange
     this.upload?.resume()
   }
 
+  onCredit(): void {
+    this.attempts.renewDeadline()
+  }
+
   onUnresponsive(error: YamuxError): void {
     this.attempts.onUnresponsive(error)
   }

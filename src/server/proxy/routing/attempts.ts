@@ -371,8 +371,8 @@ export class Attempts implements WithDeadline, WorkProgress {
   }
 
   /**
-   * Restarts the timeout because request data is still arriving. Does nothing once the response has
-   * started.
+   * Restarts the timeout because the client is still sending the request, or the upstream is still
+   * reading it. Does nothing once the response has started.
    */
   renewDeadline(): void {
     if (this.deadlineMs === Number.POSITIVE_INFINITY) return
