@@ -35,10 +35,16 @@ async function download(bed, index, path) {
   return toOutcome(response.resume().statusCode)
 }
 
-/** Resolves with whether an endpoint answers a small request on a new connection. */
+/**
+ * Resolves with whether an endpoint answers a small request on a new connection. The time limit
+ * starts after the TLS handshake, whose wait behind a burst depends on the machine's speed.
+ */
 export async function isAnswered(bed, endpoint) {
   const headers = { 'x-piko-endpoint': endpoint }
-  const request = open(bed, 0, { headers, signal: AbortSignal.timeout(10_000) }).end()
+  const request = open(bed, 0, { headers, signal: AbortSignal.timeout(60_000) }).end()
+  request.once('socket', (socket) =>
+    socket.once('secureConnect', () => socket.setTimeout(10_000, () => socket.destroy())),
+  )
   const [response] = await once(request, 'response').catch(() => [])
   return response?.on('error', () => {}).resume().statusCode === 200
 }
