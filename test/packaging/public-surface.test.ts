@@ -16,7 +16,7 @@ const RPC_CHANGES = 'test/releases/compatible-rpc-changes.txt'
 const UPGRADE_GUIDE = 'docs/manage/upgrading'
 
 const RELEASES = releases()
-const released = new Set(RELEASES.flatMap(({ facts }) => facts))
+const released = new Set(RELEASES.flatMap(({ addedFacts }) => addedFacts))
 
 /** Returns each paragraph's lines: a heading, and the facts that it explains. */
 const readParagraphs = (path: string) =>
@@ -47,9 +47,9 @@ beforeAll(async () => {
 })
 
 test.each(RELEASES)(
-  'this build keeps the whole public interface of $version, except for accepted breaking changes',
-  ({ facts }) => {
-    expect(facts.filter((fact) => !surface.has(fact) && !accepted.includes(fact))).toEqual([])
+  'this build keeps the public interface that $version added, except for accepted breaking changes',
+  ({ addedFacts }) => {
+    expect(addedFacts.filter((fact) => !surface.has(fact) && !accepted.includes(fact))).toEqual([])
   },
 )
 

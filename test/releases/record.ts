@@ -3,9 +3,9 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Build } from './build.ts'
 import { publicSurface } from './public-surface.ts'
-import { releaseFile } from './releases.ts'
+import { compareVersions, releaseFile, releases } from './releases.ts'
 
-// Records the public surface of a commit, by default HEAD:
+// Records what a commit, by default HEAD, adds to the public surface of earlier releases:
 //
 //     node --import tsx/esm test/releases/record.ts <commit>
 //
@@ -18,7 +18,10 @@ try {
   const manifest = readFileSync(join(build.folder, 'package.json'), 'utf8')
   const { version } = JSON.parse(manifest) as { version: string }
   const head = `# Written by test/releases/record.ts from ${commit}`
-  writeFileSync(releaseFile(version), [head, ...(await publicSurface(build)), ''].join('\n'))
+  const earlier = releases().filter((release) => compareVersions(release.version, version) < 0)
+  const known = new Set(earlier.flatMap(({ addedFacts }) => addedFacts))
+  const added = (await publicSurface(build)).filter((fact) => !known.has(fact))
+  writeFileSync(releaseFile(version), [head, ...added, ''].join('\n'))
 } finally {
   build.remove()
 }

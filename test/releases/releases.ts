@@ -6,22 +6,26 @@ import { ROOT } from './build.ts'
 export interface Release {
   readonly version: string
   readonly commit: string
-  /** Its public surface. */
-  readonly facts: readonly string[]
+  /** The facts of its public surface that no earlier release had. */
+  readonly addedFacts: readonly string[]
 }
 
-/** The file of a release: a line that names the commit, and a line for each fact. */
+/** The file of a release: a line that names the commit, and a line for each added fact. */
 export function releaseFile(version: string): string {
   return join(ROOT, 'test/releases', `${version}.txt`)
+}
+
+export function compareVersions(a: string, b: string): number {
+  return a.localeCompare(b, 'en', { numeric: true })
 }
 
 /** Every recorded release, the oldest first. */
 export function releases(): Release[] {
   return readdirSync(join(ROOT, 'test/releases'))
     .flatMap((name) => /^(\d.*)\.txt$/.exec(name)?.[1] ?? [])
-    .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
+    .sort(compareVersions)
     .map((version) => {
       const [head = '', ...facts] = readFileSync(releaseFile(version), 'utf8').trim().split('\n')
-      return { version, commit: head.split(' ').at(-1) as string, facts }
+      return { version, commit: head.split(' ').at(-1) as string, addedFacts: facts }
     })
 }

@@ -120,8 +120,8 @@ test('a record of an unknown kind is replicated to a joining node and persisted 
 
 test('test/state-formats has a fixture for every released record kind', () => {
   const stored = StoredState.all().flatMap(({ recordsInForce }) => recordsInForce)
-  const kinds = releases().flatMap(({ facts }) =>
-    facts.flatMap((fact) => /^record kind (.*)$/.exec(fact)?.[1] ?? []),
+  const kinds = releases().flatMap(({ addedFacts }) =>
+    addedFacts.flatMap((fact) => /^record kind (.*)$/.exec(fact)?.[1] ?? []),
   )
   expect(new Set(stored.map(({ kind }) => kind))).toEqual(new Set(kinds))
 })
