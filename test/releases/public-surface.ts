@@ -46,7 +46,12 @@ const VARIABLE = new RegExp(
 )
 
 /** Not for users: how a program starts its own processes, and an export of the SDK. */
-const OTHER_NAMES = new Set(['PIKO_WORKER', 'PIKO_DETACHED_ARGUMENTS', 'PIKO_ERRORS'])
+const OTHER_NAMES = new Set([
+  'PIKO_WORKER',
+  'PIKO_WORKER_COUNT',
+  'PIKO_DETACHED_ARGUMENTS',
+  'PIKO_ERRORS',
+])
 
 function environmentFacts({ folder }: Build): string[] {
   return readdirSync(join(folder, 'dist'))
