@@ -125,11 +125,6 @@ export abstract class Connection<Host extends ConnectionOwner> {
     return this.streams.size
   }
 
-  /** Bytes received but not yet consumed, across all streams. */
-  get bufferedBytes(): number {
-    return this.streams.bufferedBytes
-  }
-
   get isClosed(): boolean {
     return this.hasClosed
   }

@@ -52,8 +52,7 @@ export const STALLED_MS = 120_000
  * Agents and forwards set no size, so they refuse and reset only when their measured memory is
  * full. There, one client can fill the memory for all.
  *
- * This class only decides. The proxy throttles a client by pausing its HTTP/2 uploads, and a
- * resumable stream by retaining less for a replay.
+ * This class only decides. A resumable stream throttles its client by retaining less for a replay.
  */
 export class BufferBudget implements ReceiveBudget, BufferHolderSet {
   readonly memory: ProcessMemory

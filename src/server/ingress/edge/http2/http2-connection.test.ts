@@ -331,16 +331,15 @@ test('Http2Connection: resets a stream whose body exceeds the buffer budget', as
   expect(heard).toEqual(['held too much', 'ended: too many buffered bytes', 'done'])
 })
 
-test('Http2Connection: pauses a client whose uploads fill the buffer budget, without losing data', async () => {
+test('Http2Connection: an upload that is being read continues while others fill the buffer budget', async () => {
   const { heard, send, socket, budget, last } = connected({ budget: new BufferBudget(256 * KIB) })
   await send(post(1), post(3))
-  await send(...upload(3, 144))
-  socket.push(Buffer.concat(upload(1, 144)))
+  let readBytes = 0
+  last().body.read({ data: (chunk) => void (readBytes += chunk.length), end: () => {} })
+  await send(...upload(1, 144))
+  socket.push(Buffer.concat(upload(3, 64)))
   await settled()
-  expect([heard, socket.isPaused()]).toEqual([['held too much'], true])
-  last().body.read({ data: () => {}, end: () => {} })
-  await expect.poll(() => socket.isPaused()).toBe(false)
-  expect([heard, budget.bufferedBytes]).toEqual([['held too much'], 144 * KIB])
+  expect([readBytes, budget.bufferedBytes, heard]).toEqual([64 * KIB, 144 * KIB, []])
 })
 
 test('Http2Connection: a malformed request gets a 400 that names the invalid header', async () => {

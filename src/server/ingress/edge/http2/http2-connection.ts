@@ -5,7 +5,6 @@ import { ErrorCode, NO_BYTES } from '#core/http2/frame/frame.ts'
 import type { MalformedMessage, RequestHead } from '#core/http2/message.ts'
 import { ServerConnection, type ServerConnectionOwner } from '#core/http2/server-connection.ts'
 import type { Stream } from '#core/http2/stream/stream.ts'
-import { THROTTLE_CACHE_MS } from '#io/mux/buffer-budget.ts'
 import type { ClientRequest } from '#io/net/edge/client-request.ts'
 import { violationResponse } from '#io/net/edge/violation-response.ts'
 import { badRequest, type LocalReply, type ReplyNegotiator } from '#io/net/http/local-reply.ts'
@@ -38,7 +37,7 @@ export interface Http2ConnectionHandler {
   onFlood(socket: Socket): void
   /** Called when a client has not read any of its response for `writeTimeoutMs`. */
   onStalled(): void
-  /** Called when an upload is reset or paused because too much data is buffered. */
+  /** Called when an upload is reset because too much data is buffered. */
   onBufferLimitExceeded(socket: Socket): void
 }
 
@@ -90,15 +89,10 @@ export class Http2Connection
   private readonly output: SocketOutput
   private readonly protocol: ServerConnection
   private readonly quota: LoopQuota
-  /**
-   * The buffer budget key for uploads. Uploads are counted separately so that buffered responses
-   * never pause the socket. A paused socket would not receive the window updates that let those
-   * responses drain.
-   */
+  /** The buffer budget key for uploads, which count separately from the client's responses. */
   private readonly uploadBudgetKey: string
-  private readonly isExempt: boolean
   private limits: Http2Limits
-  /** True while the client is throttled for exceeding its CPU time or buffer memory quota. */
+  /** True while the client is throttled for exceeding its CPU time quota. */
   private isThrottled = false
   /** The unprocessed remainder of a large read. The socket is paused until it is consumed. */
   private unreadBytes: Uint8Array = NO_BYTES
@@ -120,7 +114,6 @@ export class Http2Connection
     const address = peerAddress(socket)
     this.quota = clients.getQuota(socket)
     this.uploadBudgetKey = `uploads of ${clientNetwork(address)}`
-    this.isExempt = clients.isExempt(address)
     this.socket = socket
     this.limits = limits
     this.flusher = flusher
@@ -297,27 +290,15 @@ export class Http2Connection
   }
 
   /**
-   * Throttles the client if it is over its event-loop or memory budget. If this returns true,
-   * `unthrottle` is called later.
+   * Throttles the client if it is over its event-loop quota. If this returns true, `unthrottle` is
+   * called later. Full buffers must never pause the socket, because the uploads that fill them may
+   * be waiting for another upload on this connection to finish.
    */
   private throttleIfNeeded(): boolean {
-    if (this.quota.isExhausted) this.quota.wait(this.unthrottle)
-    else if (this.isOverUploadBudget) {
-      this.handler.onBufferLimitExceeded(this.socket)
-      setTimeout(this.unthrottle, THROTTLE_CACHE_MS).unref()
-    } else return false
+    if (!this.quota.isExhausted) return false
+    this.quota.wait(this.unthrottle)
     this.isThrottled = true
     return true
-  }
-
-  /**
-   * Whether the client has too much upload data buffered. Reading pauses until the services have
-   * consumed it.
-   */
-  private get isOverUploadBudget(): boolean {
-    if (this.isExempt || this.protocol.bufferedBytes === 0 || this.queuedRequests.length > 0)
-      return false
-    return this.limits.budget.isThrottled(this.uploadBudgetKey)
   }
 
   private readonly unthrottle = (): void => {
