@@ -1,9 +1,7 @@
 import type { Socket } from 'node:net'
-import type { Libc } from './libc.ts'
+import { type Libc, SO_RCVBUF, SOL_SOCKET } from './libc.ts'
 
-// From Linux's socket(7) and tcp(7).
-const SOL_SOCKET = 1
-const SO_RCVBUF = 8
+// From Linux's tcp(7).
 const IPPROTO_TCP = 6
 const TCP_INFO = 11
 const TCP_NOTSENT_LOWAT = 25
@@ -32,6 +30,7 @@ export class SocketBuffers {
   private readonly libc: Libc
   private readonly memory: { readonly limitBytes: number; readonly peerCount: number }
   private readonly tcpInfo = new Uint32Array(RTT_INDEX + 1)
+  private readonly receiveBuffer = new Uint32Array(new ArrayBuffer(4))
 
   constructor(libc: Libc, memory: SocketBuffers['memory']) {
     this.memory = memory
@@ -58,8 +57,22 @@ export class SocketBuffers {
     const fd = getDescriptor(socket)
     if (!libc.getSocketOption(fd, IPPROTO_TCP, TCP_INFO, tcpInfo)) return
     // Kernels before 4.6 leave the field at 0.
-    if ((tcpInfo[RTT_INDEX] || Infinity) <= NEARBY_RTT_US_MAX)
-      libc.setSocketOption(fd, SOL_SOCKET, SO_RCVBUF, this.getSize(RECEIVE_BYTES))
+    if ((tcpInfo[RTT_INDEX] || Infinity) <= NEARBY_RTT_US_MAX) this.limitReceiveBuffer(fd)
+  }
+
+  /**
+   * Never shrinks a buffer that has grown, because the kernel would drop data that its advertised
+   * window allows. If `rmem_max` is too low to keep the size, the buffer stays unlimited.
+   */
+  private limitReceiveBuffer(fd: number): void {
+    const { libc, receiveBuffer } = this
+    if (!libc.getSocketOption(fd, SOL_SOCKET, SO_RCVBUF, receiveBuffer)) return
+    const { initial, max } = libc.receiveBufferBytes
+    const currentBytes = receiveBuffer[0] ?? 0
+    const grownBytes = currentBytes > initial ? currentBytes : 0
+    if (grownBytes > max) return
+    const byteCount = Math.max(this.getSize(RECEIVE_BYTES), Math.ceil(grownBytes / 2))
+    libc.setSocketOption(fd, SOL_SOCKET, SO_RCVBUF, byteCount)
   }
 
   private getSize({ min, max }: { readonly min: number; readonly max: number }): number {
