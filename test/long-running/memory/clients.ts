@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { connect as connectHttp2 } from 'node:http2'
-import { request as sendRequest } from 'node:https'
+import { Agent, request as sendRequest } from 'node:https'
 import { connect as connectTcp } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { connect as connectTls } from 'node:tls'
@@ -8,7 +8,9 @@ import { WebSocket } from 'ws'
 import { detectResets } from '#io/net/socket/detect-resets.ts'
 
 const ADDRESS_COUNT = 200
-const STREAMS_PER_SESSION = 10
+const STREAMS_PER_SESSION = { download: 10, upload: 250 }
+/** Each is too small to count as a transfer, but they make Linux grow the node's receive buffer. */
+const EARLIER_BODIES = Array(5).fill(Buffer.alloc(60_000))
 
 const toOutcome = (status) => (status === 503 ? 'refused' : `status ${status}`)
 
@@ -35,6 +37,25 @@ async function download(bed, index, path) {
   return toOutcome(response.resume().statusCode)
 }
 
+async function upload(bed, index, agent) {
+  const headers = { 'content-length': bed.transfers.byteCount }
+  const request = open(bed, index, { method: 'PUT', path: '/file', headers, agent })
+  bed.transfers.send(request)
+  const [response] = await once(request, 'response')
+  if (response.statusCode === 200) return text(response).finally(() => request.destroy())
+  request.destroy()
+  return toOutcome(response.on('error', () => {}).statusCode)
+}
+
+function openStream(bed, group, headers) {
+  const createConnection = () => dial(bed, group, { ALPNProtocols: ['h2'] })
+  bed.sessions[group] ??= connectHttp2('https://app.test', {
+    createConnection,
+    maxSessionMemory: 100,
+  }).on('error', () => {})
+  return bed.sessions[group].request({ ':path': '/file', ...headers }).on('error', () => {})
+}
+
 /**
  * Resolves with whether an endpoint answers a small request on a new connection. The time limit
  * starts after the TLS handshake, whose wait behind a burst depends on the machine's speed.
@@ -55,25 +76,34 @@ export const CLIENTS = {
   chunked: async (bed, index) => download(bed, index, '/chunked'),
 
   async http2(bed, index) {
-    const group = Math.floor(index / STREAMS_PER_SESSION)
-    const createConnection = () => dial(bed, group, { ALPNProtocols: ['h2'] })
-    bed.sessions[group] ??= connectHttp2('https://app.test', {
-      createConnection,
-      maxSessionMemory: 100,
-    }).on('error', () => {})
-    const stream = bed.sessions[group].request({ ':path': '/file' }).on('error', () => {})
+    const stream = openStream(bed, Math.floor(index / STREAMS_PER_SESSION.download))
     const [{ ':status': status }] = await once(stream, 'response')
     return status === 200 ? bed.transfers.receive(stream) : toOutcome(status)
   },
 
-  async upload(bed, index) {
-    const headers = { 'content-length': bed.transfers.byteCount }
-    const request = open(bed, index, { method: 'PUT', path: '/file', headers })
-    bed.transfers.send(request)
-    const [response] = await once(request, 'response')
-    if (response.statusCode === 200) return text(response).finally(() => request.destroy())
-    request.destroy()
-    return toOutcome(response.on('error', () => {}).statusCode)
+  upload: async (bed, index) => upload(bed, index),
+
+  async http2Upload(bed, index) {
+    const headers = { ':method': 'PUT', 'content-length': bed.transfers.byteCount }
+    const stream = openStream(bed, Math.floor(index / STREAMS_PER_SESSION.upload), headers)
+    bed.transfers.send(stream)
+    const [{ ':status': status }] = await once(stream, 'response')
+    const outcome = status === 200 ? await text(stream) : toOutcome(status)
+    stream.destroy()
+    return outcome
+  },
+
+  /** Uploads on a connection that has carried other requests, as a load balancer does. */
+  async reusedUpload(bed, index) {
+    const agent = new Agent({ keepAlive: true, maxSockets: 1 })
+    agent.createConnection = () => dial(bed, index)
+    for (const body of EARLIER_BODIES) {
+      const request = open(bed, index, { method: 'POST', agent }).end(body)
+      const [response] = await once(request, 'response')
+      await text(response)
+      if (response.statusCode !== 200) return toOutcome(response.statusCode)
+    }
+    return upload(bed, index, agent)
   },
 
   quietWebSocket: async (bed, index) => CLIENTS.webSocket(bed, index, '/quiet'),

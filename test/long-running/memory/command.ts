@@ -22,6 +22,8 @@ const SCENARIOS = {
   ramp: { client: 'download', ...FAST_START, byteCount: 4_000_000, finisherCount: Infinity },
   players: { client: 'download', ...FAST_START },
   stalls: { client: 'upload', ...FAST_START, stalls: true },
+  'http2-stalls': { client: 'http2Upload', ...FAST_START, stalls: true },
+  'reused-stalls': { client: 'reusedUpload', ...FAST_START, stalls: true },
   ...Object.fromEntries(
     [1_000, 5_000].flatMap((count) =>
       Object.entries(BURSTS).map(([name, burst]) => [

@@ -83,7 +83,7 @@ export class PacedTransfers {
   /** Starts the HTTP and TCP services behind the agent. */
   async startServices() {
     const http = createServer({ requestTimeout: 0 }, (request, response) => {
-      if (request.url === '/') response.end('ok')
+      if (request.url === '/') request.resume().on('end', () => response.end('ok'))
       else if (request.method === 'PUT')
         void this.receive(request, () => {}).then((outcome) => response.end(outcome))
       else if (request.url === '/chunked') this.send(response)

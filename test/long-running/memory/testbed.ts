@@ -116,6 +116,8 @@ export class Testbed {
     this.run(name, limitMib, [
       'server',
       `--cluster.secret=${'s'.repeat(32)}`,
+      // Clients come from 127.0.1.0/24, and count as public.
+      '--proxy.limits.exempt=127.0.0.1/32',
       ...Object.entries(ports).map(([port, number]) => `--${port}.bind-addr=127.0.0.1:${number}`),
       ...['proxy', 'upstream'].flatMap((port) => [
         `--${port}.tls.cert=${cert}`,
