@@ -17,6 +17,22 @@ const STATUS_200 = 0x88
 /** Every measured server allows this many streams on a connection. */
 const STREAMS_MAX = 250
 
+export interface Http2Request {
+  readonly path: string
+  readonly endpointId: string
+}
+
+export function encodeRequest({ path, endpointId }: Http2Request): Buffer {
+  const encode = (text: string): number[] => [text.length, ...Buffer.from(text)]
+  const fields = [
+    [0x82, 0x87], // GET, https
+    [4, ...encode(path)],
+    [1, ...encode('localhost')],
+    [0, ...encode('x-piko-endpoint'), ...encode(endpointId)],
+  ]
+  return Buffer.from(fields.flat())
+}
+
 /** An HTTP/2 client that costs far less than `node:http2`. To give up, it resets a stream. */
 export class Http2Client implements LoadClient {
   private readonly dial: Dial
@@ -25,21 +41,10 @@ export class Http2Client implements LoadClient {
   private readonly connectionCount: number
   private requestCount = 0
 
-  constructor(
-    dial: Dial,
-    { path, endpointId }: { path: string; endpointId: string },
-    connectionCount = 64,
-  ) {
+  constructor(dial: Dial, request: Http2Request, connectionCount = 64) {
     this.connectionCount = connectionCount
     this.dial = dial
-    const encode = (text: string): number[] => [text.length, ...Buffer.from(text)]
-    const fields = [
-      [0x82, 0x87], // GET, https
-      [4, ...encode(path)],
-      [1, ...encode('localhost')],
-      [0, ...encode('x-piko-endpoint'), ...encode(endpointId)],
-    ]
-    this.headerBlock = Buffer.from(fields.flat())
+    this.headerBlock = encodeRequest(request)
   }
 
   send(onOutcome: OnOutcome): () => void {
@@ -55,7 +60,7 @@ export class Http2Client implements LoadClient {
   }
 }
 
-class Connection {
+export class Connection {
   readonly tcpSocket: Socket
   private socket: Socket | undefined
   private readonly streams = new Map<number, OnOutcome>()
@@ -63,17 +68,22 @@ class Connection {
   private unread: Buffer = Buffer.alloc(0)
   private nextId = 1
 
-  constructor(dial: Dial) {
+  constructor(dial: Dial, onConnected?: () => void) {
     this.write(FRAME.settings, 0, 0)
     this.write(FRAME.windowUpdate, 0, 0, ONE_GIB)
     this.tcpSocket = dial('h2', (socket) => {
       this.socket = socket.on('data', (bytes: Buffer) => this.read(bytes))
       this.flush()
+      onConnected?.()
     })
   }
 
+  get hasFreeStream(): boolean {
+    return this.streams.size < STREAMS_MAX
+  }
+
   send(headerBlock: Buffer, onOutcome: OnOutcome): () => void {
-    if (this.streams.size >= STREAMS_MAX) return () => {}
+    if (!this.hasFreeStream) return () => {}
     const id = this.nextId
     this.nextId += 2
     this.streams.set(id, onOutcome)

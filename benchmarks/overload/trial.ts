@@ -5,6 +5,7 @@ import { withDescendants } from '../process-usage.ts'
 import { capCpu } from './cpu-cap.ts'
 import { deploy, type Deployment, type Program, QUIET_ENDPOINT_ID } from './deployment.ts'
 import { createDialer, type Dial } from './dialer.ts'
+import { DialingHttp2Client } from './dialing-http2-client.ts'
 import { Http1Client } from './http1-client.ts'
 import { Http2Client } from './http2-client.ts'
 import { DEADLINE_MS, type Interval, type LoadClient, OpenLoop, runClosedLoop } from './load.ts'
@@ -39,6 +40,12 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     // Each excess request dials, so a faster node would exhaust the generator's CPU and sockets.
     cores: 0.15,
     createClient: (dial) => new Http1Client(dial, { ...REQUEST, keepsAlive: true }),
+  },
+  dialing: {
+    ...NODE,
+    title: 'Node, HTTP/2 client that dials',
+    cores: 0.15,
+    createClient: (dial) => new DialingHttp2Client(dial, REQUEST),
   },
   agent: {
     title: 'Agent',
