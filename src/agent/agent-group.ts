@@ -5,6 +5,7 @@ import type { Metrics } from '#io/metrics/metrics.ts'
 import { FINAL_DRAIN_MS, type StopOptions } from '#io/net/loop/serving-drain.ts'
 import { describeError } from '#std/errors.ts'
 import { serializeSettings } from '#io/workers/serialize-settings.ts'
+import { warnAboutPipes } from '#io/workers/warn-about-pipes.ts'
 import { READ_TIMEOUT_MS } from '#io/workers/worker-channel.ts'
 import { WorkerProcess, type WorkerExit, type WorkerProgram } from '#io/workers/worker-process.ts'
 import { WorkerSupervisor } from '#io/workers/worker-supervisor.ts'
@@ -52,6 +53,7 @@ export class AgentGroup implements Reloadable<AgentConfig> {
   private readonly workers = new Map<number, AgentWorkerProcess>()
   private readonly supervisor: WorkerSupervisor
   private readonly mergedMetrics: MergedMetrics
+  private readonly createdAtMs = performance.now()
   private allowLimits: AllowLimits = {}
   private isShuttingDown = false
 
@@ -97,6 +99,7 @@ export class AgentGroup implements Reloadable<AgentConfig> {
   async start(): Promise<void> {
     await this.primary.start()
     for (let index = 1; index < this.options.count; index++) this.startWorker(index)
+    warnAboutPipes(this.logger, this.createdAtMs)
   }
 
   /** Shows the primary's screen, since every process has the same listeners. */

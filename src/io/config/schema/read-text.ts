@@ -4,8 +4,8 @@ import { errorCode, describeError } from '#std/errors.ts'
 const MIB = 1_048_576
 /** Shared by all reads, since token files are read for every connection. */
 const CHUNK = Buffer.alloc(16_384)
-/** What each pipe last delivered, by path. */
-const PIPE_CONTENTS = new Map<string, Buffer>()
+/** What each pipe last delivered, and when it was last read, by path. */
+const PIPES = new Map<string, { readonly bytes: Buffer; readonly readAtMs: number }>()
 /** How long a running process may block on a pipe's writer. */
 const PIPE_WAIT_MS = 2_000
 
@@ -35,7 +35,7 @@ export type FileText = { readonly text: string } | FileError
 export function readBytes(path: string, maxMib = 1): { readonly bytes: Buffer } | FileError {
   let fd: number | undefined
   try {
-    const previous = PIPE_CONTENTS.get(path)
+    const previous = PIPES.get(path)?.bytes
     fd = openSync(path, previous === undefined ? 'r' : constants.O_RDONLY | constants.O_NONBLOCK)
     const chunks: Buffer[] = []
     const deadlineMs = performance.now() + PIPE_WAIT_MS
@@ -44,7 +44,7 @@ export function readBytes(path: string, maxMib = 1): { readonly bytes: Buffer } 
       if (count === 0) {
         if (!fstatSync(fd).isFIFO()) return { bytes: Buffer.concat(chunks) }
         const bytes = totalBytes === 0 && previous !== undefined ? previous : Buffer.concat(chunks)
-        PIPE_CONTENTS.set(path, bytes)
+        PIPES.set(path, { bytes, readAtMs: performance.now() })
         return { bytes }
       }
       chunks.push(Buffer.from(CHUNK.subarray(0, count)))
@@ -57,6 +57,10 @@ export function readBytes(path: string, maxMib = 1): { readonly bytes: Buffer } 
   } finally {
     if (fd !== undefined) closeSync(fd)
   }
+}
+
+export function listPipesReadSince(sinceMs: number): string[] {
+  return [...PIPES].filter(([, { readAtMs }]) => readAtMs >= sinceMs).map(([path]) => path)
 }
 
 /** Reads into CHUNK. EAGAIN means that a writer has opened the pipe, and is about to write. */

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import type { Logger } from '#io/log/logger.ts'
 import { assert } from '#std/assert.ts'
 import { describeError } from '#std/errors.ts'
+import { warnAboutPipes } from '#io/workers/warn-about-pipes.ts'
 import { WorkerProcess, type WorkerExit, type WorkerProgram } from '#io/workers/worker-process.ts'
 import { WorkerSupervisor } from '#io/workers/worker-supervisor.ts'
 import type { CallHandlers } from '../../cluster/rpc/call-handlers.ts'
@@ -82,6 +83,7 @@ export class WorkerPool {
   private readonly rollingRestart: RollingRestart
   private readonly exitCallbacks: ((id: string) => void)[] = []
   private readonly retireCallbacks: (() => Promise<void>)[] = []
+  private readonly createdAtMs = performance.now()
   private node: WorkerPoolDeps | undefined
   private mergedKeys: MergedKeys | undefined
   private socketDir = ''
@@ -115,7 +117,9 @@ export class WorkerPool {
     this.mergedKeys = new MergedKeys(node.announcer)
     this.socketDir = await createSocketDir()
     await once(this.gossipServer.listen(this.gossipPath), 'listening')
-    await Promise.all(Array.from({ length: this.options.count }, async () => this.launch()))
+    const launches = Array.from({ length: this.options.count }, async () => this.launch())
+    warnAboutPipes(this.options.logger, this.createdAtMs)
+    await Promise.all(launches)
   }
 
   /** Forwards a gossip event about another node to the workers. */
