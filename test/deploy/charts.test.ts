@@ -6,6 +6,7 @@ import { parse, parseAllDocuments } from 'yaml'
 import { CHARTS } from '../../scripts/docs/chart-files.ts'
 import { loadConfig } from '#io/config/read/load-config.ts'
 import { releases } from '../releases/releases.ts'
+import { guideBlocks } from '../support/pages/guide-blocks.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import {
   copyChart,
@@ -266,6 +267,16 @@ test.each([
   const { routes, limits } = renderGateway(REQUEST_LIMIT, ...flags)
   expect(limits).toEqual([])
   expect(routes).not.toHaveProperty('release-piko-websockets')
+})
+
+test('the notes and the manual name every client route that a SecurityPolicy must cover', () => {
+  const { routes } = renderGateway(ENVOY_API, REQUEST_LIMIT)
+  const clientRoutes = Object.keys(routes).filter((name) => !/-(tunnels|upstream)$/.test(name))
+  const values = 'envoyGateway.enabled=true,httpRoute.enabled=true'
+  expect(notes(values, ENVOY_API, REQUEST_LIMIT)).toContain(`\n${clientRoutes.join(' and ')},`)
+  expect(notes(values, ENVOY_API)).not.toContain('SecurityPolicy')
+  const [example] = guideBlocks('docs/manage/load-balancers.md', 'Envoy Gateway', '')
+  expect(parse(example).targetRefs.map(({ name }) => `release-${name}`)).toEqual(clientRoutes)
 })
 
 test('the notes report a policy that was left out', () => {

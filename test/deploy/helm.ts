@@ -56,10 +56,10 @@ export function render(name: string, values: string, ...flags: readonly string[]
 }
 
 /** `helm template` leaves out the notes, so a copy of the chart renders them as an object. */
-export function notes(values: string): string {
+export function notes(values: string, ...flags: string[]): string {
   const chart = copyChart('piko')
   const object = 'notes: {{ include "piko/templates/NOTES.txt" . | quote }}'
   writeFileSync(join(chart, 'templates/notes.yaml'), object)
   const only = ['--show-only', 'templates/notes.yaml', '--kube-version', '1.31.0']
-  return parse(helm('template', 'release', chart, '--set', values, ...only)).notes
+  return parse(helm('template', 'release', chart, '--set', values, ...only, ...flags)).notes
 }

@@ -49,6 +49,7 @@ const WILDCARD_PAGE = 'manage/wildcard-certificate.md'
 const NOT_PASTED = [
   'manage/load-balancers.md: worker_processes', // test/infrastructure runs both
   'manage/load-balancers.md: global',
+  'manage/load-balancers.md: #', // test/deploy compares it with the chart's routes
   'deploy/macos-and-windows.md: sudo', // other operating systems
   'deploy/macos-and-windows.md: schtasks',
   'manage/configure.md: server.yaml:2:3:', // output

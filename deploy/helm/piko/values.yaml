@@ -254,7 +254,7 @@ envoyGateway:
   enabled: false
   # -- Connections that each Envoy pod may open for each route, to all nodes together. Every tunnel and WebSocket holds one. Envoy's own default is 1,024.
   maxConnections: 50000
-  # -- Client requests that each Envoy pod may have in flight, to all nodes together. Further requests get a 503. Tunnels and WebSockets do not count. `0` leaves only `maxConnections`.
+  # -- Client requests that each Envoy pod may have in flight, to all nodes together. Further requests get a 503. Tunnels and WebSockets do not count. `0` leaves only `maxConnections`. A limit adds the HTTPRoute `<fullname>-websockets`, which a SecurityPolicy for clients must also name.
   maxRequests: 0
 
 networkPolicy:
