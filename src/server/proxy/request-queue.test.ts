@@ -22,11 +22,7 @@ async function setUp(limitBytes = 2 ** 30) {
   vi.useFakeTimers({ toFake: ['performance'] })
   onTestFinished(() => void vi.useRealTimers())
   const [started, batches, events] = [[], [], new EventEmitter()]
-  const overload = {
-    scheduleRequests: (runBatch) => batches.push(runBatch),
-    onRequestShed: vi.fn(),
-    isSheddingEnabled: true,
-  }
+  const overload = { schedule: (runBatch) => batches.push(runBatch), isSheddingEnabled: true }
   const [metrics, recordOverload] = [new Metrics(), vi.fn()]
   const memory = { limitBytes, bytes: 0, adjustBytes: (count) => (memory.bytes += count) }
   const queue = new RequestQueue({
@@ -145,14 +141,13 @@ test.each([
   ['many clients gave up', REQUESTS_PER_ITERATION, 0, 500 - SHEDDING.size],
   ['the overload has ended', REQUESTS_PER_ITERATION, SHEDDING.idleMs, 0],
 ])('RequestQueue: the limit for HTTP/2 after %s', async (_, count, laterMs, refusedCount) => {
-  const { queue, overload } = await setUp()
+  const { queue } = await setUp()
   const impatient = addStreams(queue, count)
   vi.advanceTimersByTime(2_000)
   for (const { giveUp } of impatient) giveUp()
   vi.advanceTimersByTime(laterMs)
   expect(addStreams(queue, 500).filter(({ isRefused }) => isRefused)).toHaveLength(refusedCount)
   expect(queue.isShedding).toBe(refusedCount > 0)
-  expect(overload.onRequestShed).toHaveBeenCalledTimes(refusedCount)
   expect(queue.shedStream(BUSY, '192.0.2.2')).toBeUndefined()
   for (const quiet of [
     { endpointId: 'quiet' },

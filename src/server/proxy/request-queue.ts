@@ -91,7 +91,7 @@ export class RequestQueue {
       waiting.start()
     }
     const schedule = (runBatch: () => void): void =>
-      options.overload.scheduleRequests(() => {
+      options.overload.schedule(() => {
         this.enforceLimits()
         runBatch()
       })
@@ -125,7 +125,6 @@ export class RequestQueue {
       performance.now() + idleMs,
       this.sheddingSinceMs + durationMsMax,
     )
-    this.options.overload.onRequestShed()
     this.recordLoss(similar, true, clientIp)
     return ERROR_REPLIES.overloaded
   }

@@ -10,12 +10,7 @@ async function setUp({ agents, isSheddingEnabled = true } = {}) {
   onTestFinished(() => void vi.useRealTimers())
   const [dispatched, batches, onOverload] = [[], [], vi.fn()]
   const scheduler = { schedule: (runBatch) => batches.push(runBatch) }
-  const overload = {
-    scheduleHandshakes: scheduler.schedule,
-    agentWork: scheduler,
-    isSheddingEnabled,
-    onOverload,
-  }
+  const overload = { ...scheduler, agentWork: scheduler, isSheddingEnabled, onOverload }
   const server = createServer().listen(0, '127.0.0.1')
   const dispatch = (socket) => dispatched.push(String(socket.read()))
   const queues = new AcceptQueues(dispatch, overload, new ListenBacklog(server))

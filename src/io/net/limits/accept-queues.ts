@@ -53,7 +53,7 @@ export class AcceptQueues {
       start()
       if (overload.isSheddingEnabled) this.closeExpired()
     }
-    this.clients = new PacedQueue(startClient, overload.scheduleHandshakes)
+    this.clients = new PacedQueue(startClient, overload.schedule)
     this.agents = new PacedQueue(({ start }) => start(), overload.agentWork.schedule)
   }
 
