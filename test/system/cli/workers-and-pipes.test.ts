@@ -39,7 +39,7 @@ function makePipe(content) {
 async function runUntil(args, ...messages) {
   const child = spawn(process.execPath, [BUNDLE, ...args, '--workers=2'], { detached: true })
   // A worker that waits for a pipe does not notice that its parent has exited.
-  onTestFinished(() => void process.kill(-child.pid, 'SIGKILL'))
+  onTestFinished(() => void process.kill(-Number(child.pid), 'SIGKILL'))
   for await (const line of createInterface({ input: child.stderr }))
     if (messages.some((message) => line.includes(`"msg":"${message}"`))) return JSON.parse(line)
   return undefined
