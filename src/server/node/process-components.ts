@@ -291,6 +291,7 @@ export abstract class ProcessComponents extends RoutingServices implements NodeS
       calls: this.calls,
       flusher: runtime.flusher,
       timer: runtime.timer,
+      youngGc: runtime.youngGc,
       ...this.limits.forPort('proxy'),
       overload: this.limits.overload,
       windowBytesMax: config.stream.maxWindowSize,

@@ -8,6 +8,7 @@ import type { CoarseTimer } from '#io/net/loop/coarse-timer.ts'
 import { ERROR_REPLIES, type LocalReply } from '#io/net/http/local-reply.ts'
 import type { OverloadControl } from '#io/net/limits/overload-control.ts'
 import type { InFlightWork } from '#io/net/loop/serving-drain.ts'
+import type { YoungGenerationGc } from '#io/net/loop/young-generation-gc.ts'
 import { InFlightSet } from '#io/net/loop/in-flight-set.ts'
 import type { BatchFlusher } from '#io/net/loop/batch-flusher.ts'
 import {
@@ -84,6 +85,7 @@ export interface ProxyPortOptions extends UploadMemoryLimits {
   readonly tcpCounters: ConnectionCounters
   readonly flusher: BatchFlusher
   readonly timer: CoarseTimer
+  readonly youngGc: YoungGenerationGc
   readonly guard: PortGuard
   readonly overload: OverloadControl
   readonly exceededLimits: ExceededLimits
@@ -293,7 +295,7 @@ export class ProxyPort {
   }
 
   private createConnections(refusedRequests: RefusedRequests): ClientConnections {
-    const { config, flusher, guard, exceededLimits, budget, windowBytesMax } = this.options
+    const { config, flusher, guard, exceededLimits, budget, windowBytesMax, youngGc } = this.options
     return new ClientConnections({
       settings: config,
       uploadMemory: { budget, windowBytesMax },
@@ -317,6 +319,7 @@ export class ProxyPort {
         onStalled: () => exceededLimits.record('proxy.http.write_timeout'),
         onBufferLimitExceeded: (socket) =>
           exceededLimits.record('limits.max_buffered_bytes', peerAddress(socket)),
+        onGarbage: (byteCount) => youngGc.add(byteCount),
       },
     })
   }

@@ -30,12 +30,15 @@ function connected(isLeaving = false) {
       reply: (reply) => received.replyAndClose(reply),
     })
   }
-  const connection = acceptFake(client, { request }, () => isLeaving)
+  const garbage = []
+  const onGarbage = (byteCount) => void garbage.push(byteCount)
+  const connection = acceptFake(client, { request, onGarbage }, () => isLeaving)
   return {
     client,
     connection,
     requests,
     gone,
+    garbage,
     paths: () => requests.map(({ head }) => head.target),
     /** Sends data from the client and waits until it has been read. */
     receive: async (text: string) => {
@@ -214,4 +217,16 @@ test('Http1Connection: resuming a fully received body does not lift backpressure
   body.resume()
   body.discard()
   expect(client.isPaused()).toBe(true)
+})
+
+test.each([
+  ['forwarded', [], ({ body }) => body.read({ data: () => {} })],
+  ['discarded', [3], ({ body }) => body.discard()],
+  ['refused with its connection', [3], (request) => request.replyAndClose({ status: 503 })],
+])('Http1Connection: reports the garbage of a body that is %s', async (_, expected, prepare) => {
+  const { receive, requests, garbage } = connected()
+  await receive('POST / HTTP/1.1\r\nHost: e\r\nContent-Length: 9\r\n\r\n')
+  prepare(requests[0])
+  await receive('abc')
+  expect(garbage).toEqual(expected)
 })

@@ -52,6 +52,8 @@ export interface Http1Handler {
    * Called when a client keeps sending data after its request was rejected for oversized headers.
    */
   onHeadFlood(socket: Socket): void
+  /** Called with the size of data that was read and discarded. See YoungGenerationGc. */
+  onGarbage?(byteCount: number): void
 }
 
 export interface MalformedRequest {
@@ -257,7 +259,10 @@ export class Http1Connection implements RequestHandler, WithDeadline {
   }
 
   data(bytes: Uint8Array): void {
-    if (this.state.kind === 'inFlight') this.state.request.body.data(bytes)
+    if (this.state.kind !== 'inFlight') return
+    const { body } = this.state.request
+    if (body.isDiscarded) this.port.handler.onGarbage?.(bytes.length)
+    else body.data(bytes)
   }
 
   end(trailers: RawHeaders): void {
@@ -333,6 +338,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
    * is treated as an attacker. In all other cases, `closeGracefully` limits how much is read.
    */
   private discard({ length }: Buffer): void {
+    this.port.handler.onGarbage?.(length)
     if (this.reader.violation?.code !== 'head-too-large') return
     this.droppedBytes += length
     if (this.droppedBytes <= DROPPED_BYTES_MAX) return

@@ -129,7 +129,7 @@ class Http1RequestBody implements RequestBody, BodyHandler {
   /** Data that arrived before a handler was attached. */
   private bufferedChunks: Uint8Array[] = []
   private trailers: RawHeaders | undefined
-  private isDiscarded = false
+  isDiscarded = false
   isPaused = false
   isComplete: boolean
 
@@ -177,7 +177,6 @@ class Http1RequestBody implements RequestBody, BodyHandler {
   // Methods called by the connection.
 
   data(bytes: Uint8Array): void {
-    if (this.isDiscarded) return
     if (this.handler !== undefined) return this.handler.data(bytes)
     this.bufferedChunks.push(bytes)
     this.socket.pause()

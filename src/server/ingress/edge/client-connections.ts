@@ -88,6 +88,7 @@ export class ClientConnections implements Tickable {
         onMalformed: (request) => handler.onMalformed(request),
         onHeadTimeout: (connection) => timedOutHeads.enqueue(connection),
         onHeadFlood: (socket) => handler.onHeadFlood(socket),
+        onGarbage: (byteCount) => handler.onGarbage(byteCount),
       },
     })
     this.http2 = new Http2Connections(toHttp2Limits(settings, uploadMemory), {

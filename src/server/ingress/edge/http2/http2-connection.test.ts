@@ -72,6 +72,7 @@ function connected(limits: Partial<Http2Limits> = {}, opening = [PREFACE, frames
   const { budget = new BufferBudget(64 * MIB) } = limits
   const requests: ClientRequest[] = []
   const heard: string[] = []
+  const garbage = { bytes: 0 }
   const connection = new Http2Connection(
     socket.asSocket,
     { ...LIMITS, budget, ...limits },
@@ -92,6 +93,7 @@ function connected(limits: Partial<Http2Limits> = {}, opening = [PREFACE, frames
         onFlood: () => void heard.push('flooded'),
         onStalled: () => void heard.push('stalled'),
         onBufferLimitExceeded: () => void heard.push('held too much'),
+        onGarbage: (byteCount) => void (garbage.bytes += byteCount),
       },
     },
   )
@@ -114,7 +116,7 @@ function connected(limits: Partial<Http2Limits> = {}, opening = [PREFACE, frames
   }
   const last = () => requests.at(-1) as ClientRequest
   socket.push(Buffer.concat(opening))
-  return { socket, connection, budget, requests, heard, send, sent, pass, last }
+  return { socket, connection, budget, requests, heard, garbage, send, sent, pass, last }
 }
 
 function respond({ response }: ClientRequest, ...headers: RawHeaders): ClientRequest['response'] {
@@ -376,6 +378,33 @@ test('Http2Connection: a small body chunk does not retain the whole read buffer'
   requests[0]?.body.read({ data: ({ buffer }) => sizes.push(buffer.byteLength), end: () => {} })
   await send(frames.data(1, 'a'), frames.data(3, 'b'.repeat(16_000)))
   expect(sizes).toEqual([1])
+})
+
+test.each([
+  ['has no reader yet', () => {}],
+  ['is paused', (body) => (body.read({}), body.pause())],
+])('Http2Connection: a body that %s does not retain the whole read buffer', async (_, prepare) => {
+  const { send, last } = connected()
+  await send(post(1))
+  const { body } = last()
+  prepare(body)
+  await send(...upload(1, 32))
+  const sizes = []
+  body.read({ data: ({ buffer }) => sizes.push(buffer.byteLength) })
+  expect(sizes).toEqual([16 * KIB, 16 * KIB])
+})
+
+test.each([
+  ['forwarded', 0, ({ body }) => body.read({ data: () => {} })],
+  ['copied', 64, () => {}],
+  ['discarded', 64, ({ body }) => body.discard()],
+  ['sent after a reset', 64, ({ response }) => response.abort()],
+])('Http2Connection: 64 KiB that are %s count as %i KiB of garbage', async (_, kibs, prepare) => {
+  const { send, last, garbage } = connected()
+  await send(post(1))
+  prepare(last())
+  await send(...upload(1, 64))
+  expect(Math.floor(garbage.bytes / KIB)).toBe(kibs)
 })
 
 test("Http2Connection: a draining node serves a connection's first request and a request that races with GOAWAY", async () => {

@@ -39,6 +39,8 @@ export interface Http2ConnectionHandler {
   onStalled(): void
   /** Called when an upload is reset because too much data is buffered. */
   onBufferLimitExceeded(socket: Socket): void
+  /** Called with the size of data that was read, but not forwarded. See YoungGenerationGc. */
+  onGarbage(byteCount: number): void
 }
 
 export interface Http2ConnectionOptions {
@@ -96,6 +98,7 @@ export class Http2Connection
   private isThrottled = false
   /** The unprocessed remainder of a large read. The socket is paused until it is consumed. */
   private unreadBytes: Uint8Array = NO_BYTES
+  forwardedBytes = 0
   private readonly queuedRequests: Http2Request[] = []
   /** Buffered responses and closed requests to flush at the end of this event-loop iteration. */
   private pendingFlushes: Flushable[] = []
@@ -276,17 +279,20 @@ export class Http2Connection
     const hadUnreadBytes = this.unreadBytes.length > 0
     if (!this.isThrottled && !this.throttleIfNeeded()) {
       const sinceMs = performance.now()
-      if (hadUnreadBytes)
-        this.unreadBytes = this.protocol.receive(
-          this.unreadBytes,
-          sinceMs,
-          FRAMES_PER_ITERATION_MAX,
-        )
+      if (hadUnreadBytes) this.receiveFrames(sinceMs)
       if (mayDispatch) this.dispatchQueued(sinceMs + quota.quotaMs)
       quota.charge(sinceMs)
     }
     if (this.unreadBytes.length > 0) socket.pause()
     else if (hadUnreadBytes && socket.isPaused()) socket.resume()
+  }
+
+  private receiveFrames(nowMs: number): void {
+    const { length } = this.unreadBytes
+    this.forwardedBytes = 0
+    this.unreadBytes = this.protocol.receive(this.unreadBytes, nowMs, FRAMES_PER_ITERATION_MAX)
+    // A forwarded frame can include bytes of an earlier read.
+    this.handler.onGarbage(Math.max(0, length - this.unreadBytes.length - this.forwardedBytes))
   }
 
   /**

@@ -34,6 +34,8 @@ import { Http2ResponseWriter } from './http2-response-writer.ts'
 export interface RequestConnection {
   readonly socket: Socket
   readonly negotiateReply: ReplyNegotiator
+  /** The current read's body bytes that did not have to wait. Their tunnel counts that garbage. */
+  forwardedBytes: number
   /**
    * Schedules a flush at the end of the event-loop iteration, before the connection writes to its
    * socket.
@@ -96,7 +98,10 @@ export class Http2Request implements ClientRequest, Flushable {
       reset: (code) => this.reset(code),
     })
     stream.attach({
-      data: (bytes) => this.body.data(bytes),
+      data: (bytes) => {
+        if (this.body.isFlowing) connection.forwardedBytes += bytes.length
+        this.body.data(bytes)
+      },
       end: (trailers) => this.end(trailers),
       drain: () => this.response.drained(),
       closed: (cause) => this.closed(cause),
@@ -221,7 +226,7 @@ function validateHead(head: RequestHead, host: string | undefined): string | und
   return host.toLowerCase() === authority.toLowerCase() ? undefined : 'host and :authority differ'
 }
 
-/** Chunks smaller than this fraction of their read buffer are copied. */
+/** Chunks smaller than this fraction of their read buffer are copied, even if they need not wait. */
 const ZERO_COPY_FRACTION_MIN = 1 / 8
 
 /** A request body on an HTTP/2 stream. Flow control credit is returned as the body is read. */
@@ -243,6 +248,10 @@ class Http2RequestBody implements RequestBody {
     this.stream = stream
     this.isComplete = !hasBody
     if (!hasBody) this.trailers = []
+  }
+
+  get isFlowing(): boolean {
+    return this.handler !== undefined && !this.isPaused
   }
 
   read(handler: BodyHandler): void {
@@ -274,7 +283,7 @@ class Http2RequestBody implements RequestBody {
   // Called by Http2Request.
 
   data(bytes: Uint8Array): void {
-    this.bufferedChunks.push(bytes)
+    this.bufferedChunks.push(copyIfSmall(bytes, this.isFlowing ? ZERO_COPY_FRACTION_MIN : 1))
     this.deliver()
   }
 
@@ -294,7 +303,7 @@ class Http2RequestBody implements RequestBody {
     this.isDelivering = true
     while (!this.isPaused && this.bufferedChunks.length > 0) {
       const bytes = this.bufferedChunks.shift() as Uint8Array
-      handler.data(copyIfSmall(bytes))
+      handler.data(bytes)
       this.stream.consumed(bytes.length)
     }
     this.isDelivering = false
@@ -309,8 +318,6 @@ class Http2RequestBody implements RequestBody {
  * Copies a small chunk. A chunk is a view into the whole read buffer, and would otherwise keep all
  * of it in memory.
  */
-function copyIfSmall(bytes: Uint8Array): Uint8Array {
-  return bytes.length < ZERO_COPY_FRACTION_MIN * bytes.buffer.byteLength
-    ? new Uint8Array(bytes)
-    : bytes
+function copyIfSmall(bytes: Uint8Array, fractionMin: number): Uint8Array {
+  return bytes.length < fractionMin * bytes.buffer.byteLength ? new Uint8Array(bytes) : bytes
 }
