@@ -1,6 +1,7 @@
 import type { Mutant } from './mutant.ts'
 
 const SESSION = 'src/core/yamux/session.test.ts'
+const ABANDONED = 'test/system/http/abandoned-uploads.test.ts'
 const LIMITS = 'src/core/yamux/session-limits.test.ts'
 
 /** Mutants in yamux, HTTP/1 and the splices. */
@@ -12,6 +13,38 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     replace: '',
     why: 'One listener makes a node hold any number of bytes.',
     tests: ['src/core/yamux/flow-control.test.ts', SESSION],
+  },
+  {
+    name: 'abandoned-upload-stays-in-backlog',
+    file: 'src/core/yamux/mux-stream.ts',
+    search: 'if (this.isIdle || host.ackBacklog.isOverdue(this))',
+    replace: 'if (false)',
+    why: 'An overloaded agent gets requests whose clients have given up.',
+    tests: [ABANDONED],
+  },
+  {
+    name: 'abandoned-upload-stays-in-pool-queue',
+    file: 'src/agent/service/abandoned-request.ts',
+    search: ' || socket.isQueued',
+    replace: '',
+    why: 'A small device gets requests whose clients have given up.',
+    tests: [ABANDONED],
+  },
+  {
+    name: 'abandoned-upload-overtaken',
+    file: 'src/server/proxy/routing/attempts.ts',
+    search: 'if (deliversRequest)',
+    replace: 'if (false)',
+    why: 'A client that closes without reading its response loses its upload.',
+    tests: [ABANDONED],
+  },
+  {
+    name: 'cancelled-http2-upload-delivered',
+    file: 'src/server/proxy/exchange/http-exchange.ts',
+    search: '!this.isHttp2 && this.upload',
+    replace: 'this.upload',
+    why: 'A service processes a request that its HTTP/2 client has cancelled.',
+    tests: [ABANDONED],
   },
   {
     name: 'credit-kept-back',

@@ -5,6 +5,7 @@ import { encodeChunk, encodeLastChunk } from '#io/net/http/chunked-body.ts'
 import { decodeLatin1 } from '#io/net/http/latin1.ts'
 import type { PooledSocket, PooledSocketHandler } from '#io/net/pool/pooled-socket.ts'
 import type { SocketPool } from '#io/net/pool/socket-pool.ts'
+import { finishAbandonedRequest } from './abandoned-request.ts'
 import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts'
 import { formatServiceHead, usesChunkedEncoding, type ServiceRequest } from './service-request.ts'
 import { getSender } from './request-sender.ts'
@@ -12,7 +13,7 @@ import { getSender } from './request-sender.ts'
 export interface Http1CarrierOptions {
   readonly pool: Pick<
     SocketPool,
-    'acquire' | 'dial' | 'dialDetachable' | 'takePinned' | 'unpin' | 'release'
+    'acquire' | 'dial' | 'dialDetachable' | 'takePinned' | 'unpin' | 'release' | 'abandonedCount'
   >
   readonly headBytesMax: number
 }
@@ -96,6 +97,12 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
   cancel(): void {
     this.isDone = true
     this.socket.destroy()
+  }
+
+  /** Like `cancel`, but sends the rest of the request first. */
+  abandon(client: string): void {
+    this.isDone = true
+    void finishAbandonedRequest(this.socket, this.options.pool, client)
   }
 
   // Socket events.

@@ -218,6 +218,12 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   reset(error?: YamuxError): void {
     this.options.capture?.release()
     this.reason = error && getPeerReason(error)
+    const { state, carrier } = this
+    const isComplete = error?.isAfterData === true && state.kind === 'forwarding' && state.body.done
+    if (isComplete && carrier instanceof Http1Carrier) {
+      state.carrier = undefined
+      carrier.abandon(this.stream.client)
+    }
     const code = error?.resetCode
     this.finish(code !== undefined && isForwardableErrorCode(code) ? code : undefined)
   }

@@ -120,6 +120,12 @@ export const DEFAULT_SESSION_CONFIG: Omit<SessionConfig, 'role' | 'acceptStreams
 export const RESET_DELIVERY_TIMEOUT_MS = 10_000
 
 /**
+ * How many requests a tunnel, or an agent's connection pool, may finish after their clients have
+ * left. Each holds the agent's memory, and no limit per client counts it any more.
+ */
+export const ABANDONED_REQUESTS_MAX = { small: 256, large: 64 } as const
+
+/**
  * Default and maximum outage timeout. They are generous because TCP retransmissions back off
  * exponentially, so a connection can stall for twice as long as the outage itself.
  */

@@ -1,7 +1,7 @@
 import { assert } from '#std/assert.ts'
 import type { BufferHolder } from '#std/receive-budget.ts'
 import { ChunkCoalescer } from '#std/chunk-coalescer.ts'
-import { RESET_DELIVERY_TIMEOUT_MS, type SessionConfig } from './config.ts'
+import { ABANDONED_REQUESTS_MAX, RESET_DELIVERY_TIMEOUT_MS, type SessionConfig } from './config.ts'
 import { YamuxError } from './errors.ts'
 import { ReceiveWindow } from './flow-control.ts'
 import type { WindowOwner } from './flow-control.ts'
@@ -37,6 +37,8 @@ export interface StreamOwner extends WindowOwner {
   readonly ackBacklog: AckBacklog
   readonly scheduler: SendScheduler
   readonly lateFrames: LateFrameAllowance
+  /** The number of requests whose pending reset waits for the peer's credit. */
+  abandonedCount: number
   /** The current time in milliseconds, as last passed in by the session's caller. */
   readonly nowMs: number
   /**
@@ -71,6 +73,7 @@ interface PendingReset {
   readonly deadlineMs: number
   /** The queued bytes count against the buffer limits, since no consumer answers for them now. */
   readonly chargedBytes: number
+  readonly isCounted: boolean
 }
 
 /**
@@ -81,6 +84,7 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
   readonly id: number
   client = ''
   isOpenEnded = false
+  isRequest = false
   isResumePath = false
   hasCallerHeader = false
   isQueueCharged = true
@@ -220,6 +224,10 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
   resetAfterData(text?: string, resetCode?: number): void {
     if (this.isClosed || this.pendingReset !== undefined) return
     const { host, queuedBytes } = this
+    if (this.isIdle || host.ackBacklog.isOverdue(this)) return this.reset(text, resetCode)
+    const isCounted = this.isRequest && this.receivedByteCount === 0 && this.sender.needsCredit
+    if (isCounted && host.abandonedCount >= ABANDONED_REQUESTS_MAX.large) return this.reset()
+    if (isCounted) host.abandonedCount += 1
     this.releaseQueueCharge()
     this.handler = undefined
     this.pendingReset = {
@@ -227,6 +235,7 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
       text,
       deadlineMs: host.nowMs + RESET_DELIVERY_TIMEOUT_MS,
       chargedBytes: queuedBytes,
+      isCounted,
     }
     this.lastProgressAtMs = host.nowMs
     if (queuedBytes === 0) this.sendPendingReset()
@@ -565,6 +574,7 @@ export class MuxStream implements Stream, StreamOpener, SenderStream, BufferHold
     this.host.lateFrames.addAllowance(lateBytes + LATE_CONTROL_FRAMES, this.host.nowMs)
     this.transition(event)
     this.sender.abandon()
+    if (this.pendingReset?.isCounted === true) this.host.abandonedCount -= 1
     this.releaseQueueCharge()
     this.host.trackBuffered(-this.chargedBytes)
     if (this.receiveWindow.grownBytes > 0) this.host.growWindow(-this.receiveWindow.grownBytes)

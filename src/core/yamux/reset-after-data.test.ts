@@ -1,5 +1,9 @@
 import { expect, test } from 'vitest'
-import { DEFAULT_SESSION_CONFIG, RESET_DELIVERY_TIMEOUT_MS } from './config.ts'
+import {
+  ABANDONED_REQUESTS_MAX,
+  DEFAULT_SESSION_CONFIG,
+  RESET_DELIVERY_TIMEOUT_MS,
+} from './config.ts'
 import { HEADER_BYTES, INITIAL_WINDOW_BYTES, TypeAndFlags, writeHeader } from './frame.ts'
 import { Session } from './session.ts'
 
@@ -16,9 +20,9 @@ function open(config) {
   const base = { role: 'server', initialInFlightBytes: Infinity }
   const session = new Session({ ...DEFAULT_SESSION_CONFIG, ...base, ...config }, owner, 0)
   const stream = session.open({ reset: (error) => errors.push(error) }, 0)
-  const receive = (typeAndFlags, length) => {
+  const receive = (typeAndFlags, length, id = stream.id) => {
     const frame = new Uint8Array(HEADER_BYTES)
-    writeHeader(frame, 0, typeAndFlags, stream.id, length)
+    writeHeader(frame, 0, typeAndFlags, id, length)
     session.receive(frame, 0)
   }
   stream.write(new Uint8Array(INITIAL_WINDOW_BYTES))
@@ -63,6 +67,25 @@ test('resetAfterData drops queued bytes that exceed the buffer limit', () => {
   stream.write(new Uint8Array(7))
   stream.resetAfterData()
   expect(sent).toEqual(['RST 0'])
+})
+
+test.each([
+  ['limits requests', true, ABANDONED_REQUESTS_MAX.large],
+  ['does not limit connections', false, ABANDONED_REQUESTS_MAX.large + 1],
+])('resetAfterData %s that wait for credit', (_, isRequest, waitingCount) => {
+  const { session, stream: first, receive } = open()
+  first.reset()
+  const body = new Uint8Array(INITIAL_WINDOW_BYTES + 1)
+  for (const round of [1, 2]) {
+    for (let i = 0; i <= ABANDONED_REQUESTS_MAX.large; i++) {
+      const stream = Object.assign(session.open({}, 0), { isRequest })
+      stream.write(body)
+      receive(TypeAndFlags.ack, 0, stream.id)
+      stream.resetAfterData()
+    }
+    expect([round, session.streamCount]).toEqual([round, waitingCount])
+    for (const stream of session.getActiveStreams()) stream.reset()
+  }
 })
 
 test.each([

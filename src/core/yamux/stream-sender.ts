@@ -66,6 +66,10 @@ export class StreamSender implements Sender {
     return this.queue.byteLength
   }
 
+  get needsCredit(): boolean {
+    return this.queue.byteLength > this.sendWindow.available
+  }
+
   get hasBackpressure(): boolean {
     return this.wantsDrain || this.queue.byteLength > 0
   }

@@ -25,6 +25,7 @@ export class StreamSet implements StreamOwner, InFlightLimitOwner, BufferHolderS
   readonly lateFrames = new LateFrameAllowance()
   nowMs: number
   bufferedBytes = 0
+  abandonedCount = 0
   private readonly streamsById = new IdMap<MuxStream>()
   private nextId: number
   /** Total growth of all receive windows beyond their initial size. */

@@ -20,6 +20,9 @@ export interface Stream {
    */
   isOpenEnded?: boolean
 
+  /** Set for a tunnel's HTTP request. ABANDONED_REQUESTS_MAX applies until its response starts. */
+  isRequest?: boolean
+
   /**
    * Whether the stream is a path of a resumable connection (src/core/resume). If this is set before
    * the first write, the peer's stream has it too.
@@ -100,7 +103,8 @@ export interface Stream {
   /**
    * Like `reset`, but sends the written bytes first, and tells the peer to deliver them too. Use it
    * only when a client or service has aborted its own connection. The bytes that remain after
-   * RESET_DELIVERY_TIMEOUT_MS, or at a call of `reset`, are dropped.
+   * RESET_DELIVERY_TIMEOUT_MS, or at a call of `reset`, are dropped. So is a stream whose SYN is
+   * unsent or overdue, which would only add to an overload.
    */
   resetAfterData(reason?: string, resetCode?: number): void
 

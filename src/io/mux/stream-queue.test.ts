@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { DEFAULT_SESSION_CONFIG } from '#core/yamux/config.ts'
+import { INITIAL_WINDOW_BYTES } from '#core/yamux/frame.ts'
 import { Session } from '#core/yamux/session.ts'
 import { StreamQueue, STREAMS_PER_ITERATION } from './stream-queue.ts'
 
@@ -92,6 +93,20 @@ test.each([
     expect(received.indexOf('999')).toBeLessThan(received.indexOf('400'))
   },
 )
+
+test.each([
+  ['unsent', 500],
+  ['unacknowledged', 200],
+])('StreamQueue: resetAfterData drops an overdue stream whose SYN is %s', (overdue, index) => {
+  const { clock, iterate, sendMany } = setUp()
+  const stream = sendMany(1_000)[index]
+  clock.nowMs = 2_000
+  iterate(2)
+  stream.write(Buffer.alloc(INITIAL_WINDOW_BYTES))
+  expect(stream.overdue).toBe(overdue)
+  stream.resetAfterData()
+  expect(stream.isClosed).toBe(true)
+})
 
 test.each([
   ['ends', (stream) => stream.end(), ['a', 'FIN']],

@@ -286,6 +286,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     const stream = this.hasDisconnected ? undefined : this.conn.open(handler)
     if (stream !== undefined) {
       stream.isResumePath = pathRequest !== undefined
+      stream.isRequest = kind === 'request'
       if (caller !== undefined && this.announcement.features.has('verified-callers')) {
         stream.hasCallerHeader = true
         stream.write(encodeCallerHeader(caller))

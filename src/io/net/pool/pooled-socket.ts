@@ -52,7 +52,10 @@ export class PooledSocket implements Flushable {
   private cancelDial: (() => void) | undefined
   /** Replaces the socket if the service turns out to have closed it before the first write. */
   private redial: (() => void) | undefined
+  private isEnding = false
   user: PooledSocketHandler | undefined
+  /** Whether the dial still waits at the connection limit, or for a handshake slot. */
+  isQueued = false
   /**
    * Whether the socket has served a request before. If so, a failure may only mean that the
    * service's keep-alive timeout has expired.
@@ -102,6 +105,7 @@ export class PooledSocket implements Flushable {
 
   /** Starts dialling. The result is always reported asynchronously. */
   dial(dial: (done: (outcome: Socket | Error) => void) => () => void): void {
+    this.isQueued = true
     this.cancelDial = dial((outcome) => {
       this.cancelDial = undefined
       if (outcome instanceof Socket) this.connect(outcome)
@@ -126,6 +130,11 @@ export class PooledSocket implements Flushable {
   /** Whether the writer must wait for `drained`. */
   get needsDrain(): boolean {
     return this.socket?.writableNeedDrain === true || this.pendingBytes > PENDING_BYTES_MAX
+  }
+
+  /** The flushed bytes that the kernel has not accepted yet. */
+  get unsentBytes(): number {
+    return this.pendingBytes + (this.socket?.writableLength ?? 0)
   }
 
   pause(): void {
@@ -158,6 +167,13 @@ export class PooledSocket implements Flushable {
       this.writeHeldHead()
     }
     socket.write(bytes, 'latin1')
+  }
+
+  /** Sends FIN after all writes, including those that wait for the connection. */
+  end(): void {
+    this.isEnding = true
+    this.flushWrites()
+    if (this.redial === undefined) this.socket?.end()
   }
 
   flushWrites(): void {
@@ -202,6 +218,7 @@ export class PooledSocket implements Flushable {
   /** Adopts a connected socket. */
   connect(socket: Socket): void {
     this.socket = socket
+    this.isQueued = false
     detectResets(socket)
     deferWriteErrors(socket)
     // Reads on an idle socket are never throttled: unexpected data must close the socket before
@@ -236,6 +253,7 @@ export class PooledSocket implements Flushable {
     const hadBackpressure = this.pendingBytes > PENDING_BYTES_MAX
     this.pendingBytes = 0
     for (const bytes of this.pendingWrites.splice(0)) this.write(bytes)
+    if (this.isEnding) this.end()
     if (hadBackpressure && !socket.writableNeedDrain) this.onDrain()
   }
 

@@ -73,6 +73,8 @@ interface Dial {
 export class SocketPool {
   /** Every connection to the service must be dialled through this limit. */
   readonly limit: ConnectionLimit
+  /** The number of sockets that are finishing a request whose client has left. */
+  abandonedCount = 0
   private readonly options: SocketPoolOptions
   private readonly quota = new LoopQuota(LONG_RESPONSE_QUOTA_MS)
   private readonly idleSockets: PooledSocket[] = []
@@ -307,14 +309,14 @@ export class SocketPool {
    */
   private openWithSlot(pooledSocket: PooledSocket, dial: Dial, done: DialCallback): () => void {
     const { handshakes: handshakeQueue } = this.options
-    if (handshakeQueue === undefined) return this.open(dial, done)
+    if (handshakeQueue === undefined) return this.open(pooledSocket, dial, done)
     const client = pooledSocket.user?.client ?? ''
     const mayTakeOver = handshakeQueue.isFull && pooledSocket.reuse !== 'none'
     const ticket = mayTakeOver ? this.waitingSockets.add(client, pooledSocket) : undefined
     let cancel: (() => void) | undefined
     const dequeue = handshakeQueue.add(client, (release) => {
       this.waitingSockets.remove(ticket)
-      const cancelDial = this.open(dial, (outcome) => {
+      const cancelDial = this.open(pooledSocket, dial, (outcome) => {
         if (outcome instanceof Socket) outcome.once('secureConnect', release).once('close', release)
         else release()
         done(outcome)
@@ -332,7 +334,12 @@ export class SocketPool {
   }
 
   /** Dials within the timeout. Returns a function that cancels the dial. */
-  private open({ dialer, options }: Dial, done: DialCallback): () => void {
+  private open(
+    pooledSocket: PooledSocket,
+    { dialer, options }: Dial,
+    done: DialCallback,
+  ): () => void {
+    pooledSocket.isQueued = false
     const { address, tls, dialTimeoutMs = DIAL_TIMEOUT_MS } = this.options
     const host = address.host === '' ? 'localhost' : address.host
     let tlsSocket: Socket | undefined

@@ -49,6 +49,7 @@ export class HttpExchange
   private readonly body: RequestBody
   private readonly framing: EdgeRequest['body']
   private readonly method: string
+  private readonly isHttp2: boolean
   private readonly options: HttpExchangeOptions
   private readonly socket: ClientRequest['socket']
   private readonly response: ClientResponse
@@ -80,7 +81,8 @@ export class HttpExchange
     const { isUpgrade } = options
     this.framing = request.body
     this.method = request.method
-    this.hasLateTrailers = request.protocol === 'HTTP/2.0' && !isUpgrade
+    this.isHttp2 = request.protocol === 'HTTP/2.0'
+    this.hasLateTrailers = this.isHttp2 && !isUpgrade
     // After an upgrade, the bodies carry another protocol and are not passed to the body observer.
     this.observer = isUpgrade ? undefined : sharedState.telemetry.bodyObserver(request)
     this.response = new ClientResponse(response, this, this.observer)
@@ -278,7 +280,8 @@ export class HttpExchange
   onClientDone(resetCode?: number): void {
     if (this.attempts.isClosed) return
     this.releaseReservation()
-    this.attempts.close(resetCode)
+    // An HTTP/1.1 client may close without waiting for its response. In HTTP/2, that is a cancellation.
+    this.attempts.close(resetCode, !this.isHttp2 && this.upload?.done === true)
     if (this.upload !== undefined) this.options.slowBodyMonitor.unwatch(this)
   }
 

@@ -292,15 +292,16 @@ export class Attempts implements WithDeadline, WorkProgress {
 
   /**
    * Call when the client is done. `resetCode` is the error code if an HTTP/2 client reset its
-   * stream.
+   * stream. With `deliversRequest`, the upstream still gets the bytes that were written.
    */
-  close(resetCode?: number): void {
+  close(resetCode?: number, deliversRequest = false): void {
     if (this.isClosed) return
     if (!this.isDone) {
       this.localReply = this.overloadReply
       this.reason = this.localReply?.error ?? CLIENT_CLOSED.reason
       this.cause = 'client_closed'
-      this.stream?.reset(undefined, resetCode)
+      if (deliversRequest) this.stream?.resetAfterData()
+      else this.stream?.reset(undefined, resetCode)
     } else if (this.stream instanceof ResumableStream && this.stream.isResetting) {
       this.reason ??= ABORT_REASONS['client-reset'].text
     }
