@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { connect as connectHttp2 } from 'node:http2'
+import { connect as connectHttp2, constants } from 'node:http2'
 import { Agent, request as sendRequest } from 'node:https'
 import { connect as connectTcp } from 'node:net'
 import { text } from 'node:stream/consumers'
@@ -11,6 +11,8 @@ const ADDRESS_COUNT = 200
 const STREAMS_PER_SESSION = { download: 10, upload: 250 }
 /** Each is too small to count as a transfer, but they make Linux grow the node's receive buffer. */
 const EARLIER_BODIES = Array(5).fill(Buffer.alloc(60_000))
+
+const RETRY_DELAY_MS = 50
 
 const toOutcome = (status) => (status === 503 ? 'refused' : `status ${status}`)
 
@@ -91,6 +93,22 @@ export const CLIENTS = {
     const outcome = status === 200 ? await text(stream) : toOutcome(status)
     stream.destroy()
     return outcome
+  },
+
+  /** One address keeps all these uploads open, and retries each that is refused or reset. */
+  async retriedUpload(bed, index) {
+    const group = Math.floor(index / STREAMS_PER_SESSION.upload) * ADDRESS_COUNT
+    for (;;) {
+      const stream = openStream(bed, group, { ':method': 'PUT' })
+      bed.transfers.send(stream)
+      const outcome = await once(stream, 'response').then(
+        async ([{ ':status': status }]) => (status === 200 ? text(stream) : toOutcome(status)),
+        () => 'closed',
+      )
+      stream.close(constants.NGHTTP2_CANCEL)
+      if (bed.transfers.isHurried) return outcome
+      await bed.ticker.after(RETRY_DELAY_MS)
+    }
   },
 
   /** Uploads on a connection that has carried other requests, as a load balancer does. */

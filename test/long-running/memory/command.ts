@@ -24,6 +24,17 @@ const SCENARIOS = {
   stalls: { client: 'upload', ...FAST_START, stalls: true },
   'http2-stalls': { client: 'http2Upload', ...FAST_START, stalls: true },
   'reused-stalls': { client: 'reusedUpload', ...FAST_START, stalls: true },
+  'retried-uploads': {
+    client: 'retriedUpload',
+    count: 2_000,
+    rate: Infinity,
+    byteCount: 2_500_000,
+    stalls: true,
+    holdMs: 25_000,
+    nodeMib: 256,
+    // A smaller agent would refuse the uploads before they fill the node.
+    agentMib: 1_024,
+  },
   ...Object.fromEntries(
     [1_000, 5_000].flatMap((count) =>
       Object.entries(BURSTS).map(([name, burst]) => [
