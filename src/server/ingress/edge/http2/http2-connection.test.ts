@@ -383,20 +383,21 @@ test('Http2Connection: a small body chunk does not retain the whole read buffer'
 test.each([
   ['has no reader yet', () => {}],
   ['is paused', (body) => (body.read({}), body.pause())],
-])('Http2Connection: a body that %s does not retain the whole read buffer', async (_, prepare) => {
-  const { send, last } = connected()
+])('Http2Connection: when memory is low, a body that %s copies its chunks', async (_, prepare) => {
+  const { send, last, garbage, budget } = connected()
+  vi.spyOn(budget, 'shouldEconomize', 'get').mockReturnValue(true)
   await send(post(1))
   const { body } = last()
   prepare(body)
   await send(...upload(1, 32))
   const sizes = []
   body.read({ data: ({ buffer }) => sizes.push(buffer.byteLength) })
-  expect(sizes).toEqual([16 * KIB, 16 * KIB])
+  expect([sizes, Math.floor(garbage.bytes / KIB)]).toEqual([[16 * KIB, 16 * KIB], 32])
 })
 
 test.each([
   ['forwarded', 0, ({ body }) => body.read({ data: () => {} })],
-  ['copied', 64, () => {}],
+  ['buffered', 0, () => {}],
   ['discarded', 64, ({ body }) => body.discard()],
   ['sent after a reset', 64, ({ response }) => response.abort()],
 ])('Http2Connection: 64 KiB that are %s count as %i KiB of garbage', async (_, kibs, prepare) => {

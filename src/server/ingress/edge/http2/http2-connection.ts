@@ -39,7 +39,7 @@ export interface Http2ConnectionHandler {
   onStalled(): void
   /** Called when an upload is reset because too much data is buffered. */
   onBufferLimitExceeded(socket: Socket): void
-  /** Called with the size of data that was read, but not forwarded. See YoungGenerationGc. */
+  /** Called with the size of data that was read, but not kept. See YoungGenerationGc. */
   onGarbage(byteCount: number): void
 }
 
@@ -98,7 +98,7 @@ export class Http2Connection
   private isThrottled = false
   /** The unprocessed remainder of a large read. The socket is paused until it is consumed. */
   private unreadBytes: Uint8Array = NO_BYTES
-  forwardedBytes = 0
+  keptBytes = 0
   private readonly queuedRequests: Http2Request[] = []
   /** Buffered responses and closed requests to flush at the end of this event-loop iteration. */
   private pendingFlushes: Flushable[] = []
@@ -135,6 +135,10 @@ export class Http2Connection
 
   get requestCount(): number {
     return this.protocol.streamCount
+  }
+
+  get shouldEconomize(): boolean {
+    return this.limits.budget.shouldEconomize
   }
 
   /** Applies changed timeouts. */
@@ -289,10 +293,10 @@ export class Http2Connection
 
   private receiveFrames(nowMs: number): void {
     const { length } = this.unreadBytes
-    this.forwardedBytes = 0
+    this.keptBytes = 0
     this.unreadBytes = this.protocol.receive(this.unreadBytes, nowMs, FRAMES_PER_ITERATION_MAX)
-    // A forwarded frame can include bytes of an earlier read.
-    this.handler.onGarbage(Math.max(0, length - this.unreadBytes.length - this.forwardedBytes))
+    // A kept frame can include bytes of an earlier read.
+    this.handler.onGarbage(Math.max(0, length - this.unreadBytes.length - this.keptBytes))
   }
 
   /**

@@ -34,8 +34,9 @@ import { Http2ResponseWriter } from './http2-response-writer.ts'
 export interface RequestConnection {
   readonly socket: Socket
   readonly negotiateReply: ReplyNegotiator
-  /** The current read's body bytes that did not have to wait. Their tunnel counts that garbage. */
-  forwardedBytes: number
+  readonly shouldEconomize: boolean
+  /** The current read's bytes that bodies have kept. A tunnel counts them when it sends them. */
+  keptBytes: number
   /**
    * Schedules a flush at the end of the event-loop iteration, before the connection writes to its
    * socket.
@@ -99,8 +100,10 @@ export class Http2Request implements ClientRequest, Flushable {
     })
     stream.attach({
       data: (bytes) => {
-        if (this.body.isFlowing) connection.forwardedBytes += bytes.length
-        this.body.data(bytes)
+        // Fast uploads wait briefly too, and always copying would cost them 14% more CPU time.
+        const mustCopy = !this.body.isFlowing && connection.shouldEconomize
+        if (!mustCopy) connection.keptBytes += bytes.length
+        this.body.data(copyIfSmall(bytes, mustCopy ? 1 : ZERO_COPY_FRACTION_MIN))
       },
       end: (trailers) => this.end(trailers),
       drain: () => this.response.drained(),
@@ -226,7 +229,7 @@ function validateHead(head: RequestHead, host: string | undefined): string | und
   return host.toLowerCase() === authority.toLowerCase() ? undefined : 'host and :authority differ'
 }
 
-/** Chunks smaller than this fraction of their read buffer are copied, even if they need not wait. */
+/** Chunks smaller than this fraction of their read buffer are copied. */
 const ZERO_COPY_FRACTION_MIN = 1 / 8
 
 /** A request body on an HTTP/2 stream. Flow control credit is returned as the body is read. */
@@ -283,7 +286,7 @@ class Http2RequestBody implements RequestBody {
   // Called by Http2Request.
 
   data(bytes: Uint8Array): void {
-    this.bufferedChunks.push(copyIfSmall(bytes, this.isFlowing ? ZERO_COPY_FRACTION_MIN : 1))
+    this.bufferedChunks.push(bytes)
     this.deliver()
   }
 
