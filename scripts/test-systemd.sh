@@ -12,7 +12,7 @@ done)
 
 read -ra roots <<<"${PIKO_SYSTEMD_ROOT:-}"
 if [ ${#roots[@]} = 0 ]; then
-  for release in ${PIKO_DEBIAN:-bullseye bookworm trixie}; do
+  for release in ${PIKO_DEBIAN:-bookworm trixie}; do
     root=$PWD/node_modules/.cache/systemd-$release
     roots+=("$root")
     [ ! -d "$root" ] || continue
