@@ -22,7 +22,9 @@ export async function finishAbandonedRequest(
     return socket.destroy()
   let close!: () => void
   const closing = new Promise<void>((resolve) => (close = () => resolve()))
-  const onData = (): void => void (socket.unsentBytes === 0 && close())
+  const onData = (): void => {
+    if (socket.unsentBytes === 0) close()
+  }
   socket.user = { onData, ended: close, onLost: close, drained() {} }
   socket.resume()
   socket.end()

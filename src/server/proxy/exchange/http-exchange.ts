@@ -280,7 +280,7 @@ export class HttpExchange
   onClientDone(resetCode?: number): void {
     if (this.attempts.isClosed) return
     this.releaseReservation()
-    // An HTTP/1.1 client may close without waiting for its response. In HTTP/2, that is a cancellation.
+    // An HTTP/1.1 client may just not want its response, whereas an HTTP/2 client has cancelled.
     this.attempts.close(resetCode, !this.isHttp2 && this.upload?.done === true)
     if (this.upload !== undefined) this.options.slowBodyMonitor.unwatch(this)
   }
