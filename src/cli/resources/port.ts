@@ -56,7 +56,11 @@ export const COMMANDS: readonly Command[] = [
         ifEmpty: 'refused',
         help: 'IP addresses or CIDR ranges that may connect.',
       }),
-      public: flag({ help: 'Allow anyone to connect.' }),
+      public: flag({
+        help:
+          'Allow anyone to connect. The service sees every client as the agent, usually ' +
+          '127.0.0.1, so it must not trust that address.',
+      }),
       tenant: text({ ifEmpty: 'refused', help: 'Tenant of the endpoint.' }),
     }),
     route: 'POST /endpoints/{id}/ports',
