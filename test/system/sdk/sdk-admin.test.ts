@@ -50,6 +50,12 @@ test('presence: an endpoint is reported as unknown before its listener connects,
   await expect.poll(async () => presence(ENDPOINT, { url })).toMatchObject({ state: 'gone' })
 })
 
+test('presence: waits for waitMs if connectTimeoutMs is Infinity', async () => {
+  const node = await startServer()
+  const options = { url: adminUrl(node.addresses.admin), waitMs: 50, connectTimeoutMs: Infinity }
+  await expect(presence(ENDPOINT, options)).rejects.toMatchObject({ status: 504 })
+})
+
 test.each(['/api/v1', '/piko'])('presence: rejects if the URL wrongly ends in %s', async (path) => {
   const node = await startServer()
   const url = new URL(path, adminUrl(node.addresses.admin)).href
