@@ -1,9 +1,10 @@
 import { ChannelCredentials, ServerCredentials } from '@grpc/grpc-js'
-import { createServer, type ServerHttp2Stream } from 'node:http2'
-import { expect, test } from 'vitest'
+import { once } from 'node:events'
+import { constants, createServer, type ServerHttp2Stream } from 'node:http2'
+import { expect, onTestFinished, test } from 'vitest'
 import { GrpcClient } from '../../support/http2/grpc-client.ts'
 import { GrpcService } from '../../support/http2/grpc-service.ts'
-import { send } from '../../support/http/http-client.ts'
+import { openRequest, responseTo, send } from '../../support/http/http-client.ts'
 import { fetchEndpoint, startListener, startNode } from '../../support/piko/sdk.ts'
 
 /** HTTP/2 servers of a program as upstreams: `listener.serve`. */
@@ -50,6 +51,64 @@ test('listener.serve: a truncated response from an HTTP/2 server is an error for
   const response = await fetchEndpoint(node)
   expect(response.status).toBe(200)
   await expect(response.text()).rejects.toThrow('terminated')
+})
+
+test.each([
+  ['before', ['content-disposition', 'content-length']],
+  ['after', ['content-length', 'content-disposition']],
+])('listener.serve: a non-ASCII file name %s Content-Length is unchanged', async (_, names) => {
+  const values = { 'content-length': '2', 'content-disposition': 'inline; filename="café.pdf"' }
+  const node = await startServing((stream) => {
+    stream.respond(Object.fromEntries(names.map((name) => [name, values[name]])))
+    if (!stream.writableEnded) stream.end('ok')
+  })
+  for (const method of ['GET', 'HEAD']) {
+    expect((await send(node.addresses.proxy, { method })).headers).toMatchObject(values)
+  }
+})
+
+test('listener.serve: an HTTP/2 server gets a 20 kB cookie', async () => {
+  const node = await startServing((stream) => stream.end('ok'))
+  const headers = { cookie: `a=${'b'.repeat(20_000)}` }
+  expect((await send(node.addresses.proxy, { headers })).status).toBe(200)
+})
+
+test.each([
+  ['succeeds', (push) => push.end(Buffer.alloc(200_000))],
+  ['fails', (push) => push.close(constants.NGHTTP2_INTERNAL_ERROR)],
+])('listener.serve: a push that %s is discarded', async (_, finish) => {
+  const node = await startServing((stream) => {
+    stream.pushStream({ ':path': '/style.css' }, (_error, push) => {
+      finish(push.on('error', () => {}).on('close', () => stream.end('page')))
+    })
+  })
+  expect(String((await send(node.addresses.proxy)).body)).toBe('page')
+})
+
+test("listener.serve: one client's slow download does not fail other requests", async () => {
+  const node = await startServing((stream, path) => {
+    stream.on('error', () => {}).end(path === '/report' ? Buffer.alloc(30_000_000) : 'ok')
+  })
+  const download = openRequest(node.addresses.proxy, { path: '/report' }).end()
+  onTestFinished(() => void download.destroy())
+  await responseTo(download)
+  for (let i = 0; i < 3; i++) expect(String((await send(node.addresses.proxy)).body)).toBe('ok')
+})
+
+test('listener.serve: a session is reused after a response, but not after a reset', async () => {
+  const sessions = []
+  const node = await startServing((stream, path) => {
+    sessions.push(stream.session)
+    if (path === '/events') stream.on('error', () => {}).write('event')
+    else stream.end('ok')
+  })
+  await send(node.addresses.proxy)
+  const events = openRequest(node.addresses.proxy, { path: '/events' }).end()
+  const { socket } = (await responseTo(events)).on('error', () => {})
+  expect(sessions[1]).toBe(sessions[0])
+  socket.resetAndDestroy()
+  await once(sessions[0], 'close')
+  expect(String((await send(node.addresses.proxy)).body)).toBe('ok')
 })
 
 test('listener.serve: serves a gRPC server that listens on no port', async () => {
