@@ -10,7 +10,7 @@ export const QUICK_SYSTEM_TESTS = Object.entries({
   cluster: ['cluster-relay'],
   http: ['http1-aborts', 'http1-messages', 'http1-upgrades', 'http2', 'http2-services'],
   routing: ['custom-domains', 'single-port'],
-  sdk: ['sdk-dial', 'sdk-serve'],
+  sdk: ['sdk-dial', 'sdk-http2', 'sdk-requests', 'sdk-serve'],
   security: ['web-pages'],
   tcp: ['tcp-route'],
   telemetry: ['access-log', 'health-metrics'],

@@ -1,7 +1,9 @@
 import { once } from 'node:events'
 import { fstatSync } from 'node:fs'
+import { createServer as createHttpServer } from 'node:http'
 import { connect, createServer, Socket } from 'node:net'
 import { constants } from 'node:os'
+import { Duplex } from 'node:stream'
 import tls from 'node:tls'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -120,6 +122,43 @@ test('a TLS handle inherits hasPendingRead, so an own property can hide it', asy
   const { client } = await connectPair('tls')
   expect(client._handle.hasPendingRead()).toBeTypeOf('boolean')
   expect(Object.hasOwn(client._handle, 'hasPendingRead')).toBe(false)
+})
+
+// stream-duplex.ts
+test('node:http sets _paused on a socket while it holds back pipelined requests', async () => {
+  const socket = new Duplex({ read() {}, write() {} })
+  const server = createHttpServer()
+  server.once('request', (_, response) => response.write(Buffer.alloc(1024 * 1024)))
+  server.emit('connection', socket)
+  onTestFinished(() => void socket.destroy())
+  const request = async () => {
+    const requested = once(server, 'request')
+    socket.push('GET / HTTP/1.1\r\nHost: a\r\n\r\n')
+    await requested
+    return socket._paused
+  }
+  expect([await request(), await request()]).toEqual([false, true])
+})
+
+// stream-duplex.ts
+test('_httpMessage of a socket is its current node:http response', async () => {
+  const socket = new Duplex({ read() {}, write() {} })
+  const server = createHttpServer()
+  server.emit('connection', socket)
+  onTestFinished(() => void socket.destroy())
+  socket.push('HEAD / HTTP/1.1\r\nHost: a\r\n\r\n')
+  const [request] = await once(server, 'request')
+  expect(socket._httpMessage.req).toBe(request)
+})
+
+// stream-duplex.ts
+test('node:http calls destroySoon after the last response on a socket', async () => {
+  const socket = new Duplex({ read() {}, write: (_chunk, _encoding, done) => done() })
+  socket.destroySoon = vi.fn()
+  createHttpServer((_, response) => response.end()).emit('connection', socket)
+  onTestFinished(() => void socket.destroy())
+  socket.push('GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n')
+  await expect.poll(() => socket.destroySoon).toHaveBeenCalled()
 })
 
 // listen.ts

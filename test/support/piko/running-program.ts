@@ -22,7 +22,7 @@ export class RunningProgram {
   /** Resolves when the program has ended and all of its output has been read. */
   readonly ended: Promise<ProgramResult>
   private readonly lines: string[] = []
-  private readonly news = new EventEmitter<{ line: [] }>()
+  private readonly news = new EventEmitter<{ line: [] }>().setMaxListeners(0)
   private readonly output = { stdout: '', stderr: '' }
 
   /** Runs Node with these arguments. `under` is a command prefix, such as `ip netns exec x`. */

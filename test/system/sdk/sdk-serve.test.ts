@@ -3,6 +3,7 @@ import { brotliCompressSync, deflateSync, gzipSync, gunzipSync } from 'node:zlib
 import { Hono } from 'hono'
 import { expect, test } from 'vitest'
 import { HttpService } from '../../support/http/http-service.ts'
+import { send } from '../../support/http/http-client.ts'
 import { LogWatch } from '../../support/piko/log-watch.ts'
 import { dialPort, ENDPOINT } from '../../support/piko/piko.ts'
 import { fetchEndpoint, startNode, startServing } from '../../support/piko/sdk.ts'
@@ -88,6 +89,42 @@ test("the request's signal is aborted when the client disconnects", async () => 
   client.abort()
   await expect(asked).rejects.toThrow('aborted')
   while (!signal.aborted) await new Promise(setImmediate)
+})
+
+test('a handler can read a small body after its connection has closed', async () => {
+  const { node, url } = await startNode()
+  const requests = []
+  const listener = await startServing(url, (request) => {
+    requests.push(request)
+    return new Response(null, { status: 202 })
+  })
+  await send(node.addresses.proxy, { method: 'POST' }, Buffer.alloc(40_000))
+  await expect.poll(() => listener.connectionCount).toBe(0)
+  expect((await requests[0].arrayBuffer()).byteLength).toBe(40_000)
+})
+
+test('an unread upload that slightly exceeds the flow-control window is freed', async () => {
+  const { node, url } = await startNode()
+  const listener = await startServing(url, async (_, { incoming }) => {
+    await expect.poll(() => incoming.socket.stream.receivedBytes).toBeGreaterThanOrEqual(256 * 1024)
+    return new Response(null, { status: 401 })
+  })
+  const sizes = Array.from({ length: 20 }, (_, i) => 256 * 1024 + i * 10_000)
+  const upload = async (size) =>
+    fetchEndpoint(node, '/', { method: 'POST', body: Buffer.alloc(size) })
+  await Promise.all(sizes.map(upload))
+  await expect.poll(() => listener.connectionCount).toBe(0)
+})
+
+test('a short stream that answers a HEAD request is not cancelled', async () => {
+  const { node, url } = await startNode()
+  const { readable, writable } = new TransformStream()
+  await startServing(url, () => new Response(readable))
+  const answered = fetchEndpoint(node, '/', { method: 'HEAD' })
+  const writer = writable.getWriter()
+  for (let i = 0; i < 5; i++) await writer.write(new Uint8Array(1000))
+  await writer.close()
+  expect((await answered).status).toBe(200)
 })
 
 test('a handler that throws results in a 500, and the error is logged', async () => {
