@@ -7,6 +7,7 @@ import type {
 import type { WriteResult } from '#server/state/records/record-backend.ts'
 import type { ApiClient } from '../api/api-client.ts'
 import { useApp, useCanWrite } from '../app.ts'
+import { isRepeatedClick } from '../parts/action.tsx'
 import { Dialog, DialogForm } from '../parts/dialog.tsx'
 import { pluralize } from '../parts/quantities.ts'
 import { type AgentChange, getAgentKey, buildAgentPath } from './agent-batch.ts'
@@ -119,7 +120,11 @@ function LabelInputRow(props: {
         onInput={({ currentTarget }) => onChange({ ...row, value: currentTarget.value })}
       />
       {!isLast && (
-        <button type="button" aria-label={`Remove ${row.name}`} onClick={() => onChange()}>
+        <button
+          type="button"
+          aria-label={`Remove ${row.name}`}
+          onClick={(event) => isRepeatedClick(event) || onChange()}
+        >
           ✕
         </button>
       )}

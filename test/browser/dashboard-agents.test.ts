@@ -159,6 +159,36 @@ test('agents can be approved and removed in bulk, and each failure is listed', a
   expect(dashboard.faults).toEqual([])
 })
 
+/** Sends the second click of a double click to a button that has moved under the pointer. */
+async function repeatClick(page, button) {
+  await button.hover()
+  await page.mouse.down({ clickCount: 2 })
+  await page.mouse.up({ clickCount: 2 })
+}
+
+test('the second click of a double click approves, confirms and removes nothing', async () => {
+  const node = await startEnrollingNode()
+  await enrollWaiting(node, ['pump-1', 'pump-2', 'pump-3'], { labels: { site: 'north' } })
+  const { page } = await openAgents(node)
+  const button = (name: string) => page.getByRole('button', { name, exact: true })
+  const writes = []
+  page.on('request', (request) => request.method() === 'POST' && writes.push(request.url()))
+  await button('Approve').first().click()
+  await expect.poll(async () => button('Approve').count()).toBe(2)
+  await repeatClick(page, button('Approve').first())
+
+  await button('Remove').first().click()
+  await repeatClick(page, page.locator('.asking .strong'))
+  await button('Cancel').click()
+
+  await page.locator('a.name', { hasText: 'pump-1' }).click()
+  await button('Edit labels').click()
+  await repeatClick(page, page.getByLabel('Remove site'))
+  expect(await page.getByLabel('Value of site').count()).toBe(1)
+  expect(writes).toEqual([expect.stringContaining('/pump-1/approve')])
+  expect(await statesOf(node)).toEqual(['gone', 'pending', 'pending'])
+})
+
 test('a bulk action on agents stops when the node stops responding', async () => {
   const node = await startEnrollingNode()
   await enrollWaiting(
