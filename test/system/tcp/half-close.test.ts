@@ -1,6 +1,8 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
+import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { buffer, text } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
@@ -10,6 +12,7 @@ import { WebSocketStream } from '#io/websocket/tcp-stream.ts'
 import { DELIVERY_TIMEOUT_MS, WebSocketTransport } from '#io/websocket/transport.ts'
 import { ENDPOINT } from '../../support/piko/piko.ts'
 import { BUNDLE } from '../../support/piko/running-program.ts'
+import { makeStateDir } from '../../support/piko/state-directory.ts'
 import { startForward, startTcpEdge } from '../../support/piko/tcp.ts'
 
 /** One direction of a TCP connection goes on after the other has ended. */
@@ -85,6 +88,21 @@ test('forward stdio closes its stdout pipe when the service half-closes, and kee
   await expect.poll(() => heard).toBe('bye and out\n')
   shell.stdin.end('more')
   expect(await text(await accepted)).toBe('more')
+})
+
+test.runIf(process.platform === 'linux').each([
+  ['has room', '', 0, 'bye'],
+  ['is full', 'file=/dev/full', 1, ''],
+  ['fills up during the last write', 'limit=2', 1, 'by'],
+])('forward stdio to a file on a disk that %s', async (_, setup, code, content) => {
+  const { url } = await start()
+  const file = join(makeStateDir(), 'download')
+  const command = [process.execPath, BUNDLE, 'forward', 'stdio', ENDPOINT, '--connect.url', url]
+  const script = `${setup}\n prlimit --fsize=$limit "$@" > "$file"`
+  writeFileSync(file, '')
+  const env = { ...process.env, file, limit: 'unlimited' }
+  const shell = spawn('sh', ['-c', script, 'sh', ...command], { env, stdio: 'ignore' })
+  expect([(await once(shell, 'exit'))[0], readFileSync(file, 'utf8')]).toEqual([code, content])
 })
 
 test('forward stdio exits with code 1 when a half-closed service resets the connection', async () => {
