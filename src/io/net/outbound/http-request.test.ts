@@ -91,3 +91,10 @@ test('sendRequest: a proxy password may contain an unescaped percent sign', asyn
   expect(headers['proxy-authorization']).toBe(`Basic ${btoa('me:100%')}`)
   await expect(sent).rejects.toThrow('403')
 })
+
+test('sendRequest: rejects if the server switches protocols', async () => {
+  const send = await serve((_request, response) => {
+    response.writeHead(101, { connection: 'upgrade', upgrade: 'websocket' }).flushHeaders()
+  })
+  await expect(send()).rejects.toThrow('closed without a response')
+})
