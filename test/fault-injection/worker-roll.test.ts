@@ -1,13 +1,16 @@
+import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { startNodeProcess, workersOf } from '../support/piko/cluster.ts'
+import { startMember, startNodeProcess, workersOf } from '../support/piko/cluster.ts'
 import { startHeldService } from '../support/http/held-service.ts'
 import { openRequest, responseTo, send } from '../support/http/http-client.ts'
 import { ENDPOINT, startAgent } from '../support/piko/piko.ts'
 import { isAlive } from '../support/piko/running-program.ts'
 import { startLoad } from '../support/load/steady-load.ts'
+import { formatHostPort } from '#std/host-port.ts'
 import { eventually } from '../support/runner/eventually.ts'
 
 /** Settings that act at the start of a worker: new workers replace the old ones, under load. */
@@ -70,4 +73,41 @@ test('workers: a rolling replacement after a config reload fails no request unde
     await node.metrics(),
   ) as RegExpExecArray
   expect(Number(counted)).toBe((answers.get('200 served') ?? 0) + 1)
+})
+
+test('workers: relayed requests move to the new workers while a stream keeps an old one alive', async () => {
+  // Each POST is answered only when another arrives, so that most are in flight at any time.
+  const held = []
+  let isReplaced = false
+  const service = createServer((request, response) => {
+    if (request.method === 'GET') response.write('event')
+    else if (held.push(response) > 3 || isReplaced) held.shift().end()
+  })
+  await once(service.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => service.close().closeAllConnections())
+  const node = await startNode(BEFORE, ['--grace-period=4s'])
+  await startAgent(node.upstream, service.address())
+  // Two nodes relay, and two streams are open, so that each worker has one of each.
+  const joinFlags = ['--cluster.join', formatHostPort(node.gossip)]
+  const entries = [await startMember('n2', joinFlags), await startMember('n3', joinFlags)]
+  for (const { log } of entries) {
+    await log.logged('endpoint changed')
+    const stream = await responseTo(openRequest(node.proxy).end())
+    stream.on('error', () => {}).resume()
+  }
+  const statuses = new Set()
+  const post = async (entry) => {
+    statuses.add((await send(entry.addresses.proxy, { method: 'POST' }, 'body')).status)
+    if (!isReplaced) await post(entry)
+  }
+  const posting = Promise.all([...entries, ...entries].map(post))
+  await eventually(() => expect(statuses.size).toBe(1))
+
+  node.write(AFTER)
+  node.program.child.kill('SIGHUP')
+  await node.program.line(/"msg":"workers replaced"/)
+  isReplaced = true
+  for (const response of held.splice(0)) response.end()
+  await posting
+  expect([...statuses]).toEqual([200])
 })
