@@ -116,7 +116,7 @@ export class Server implements Reloadable<ServerConfig> {
     components.records.start()
     // Sync endpoints, tenants, blocks and revocations from peers before anything depends on them.
     await components.membership.join()
-    await components.records.finishStartup()
+    await components.records.finishStartup(() => components.membership.isUnsynced)
     await components.features.restore()
     await components.traffic.holdEndpoints(await components.savedRoutes.load())
     void components.features.start()

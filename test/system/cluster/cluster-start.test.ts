@@ -1,13 +1,13 @@
 import { once } from 'node:events'
 import { createServer } from 'node:net'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { formatHostPort, type HostPort } from '#std/host-port.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { adminPage, freeAddress, metricOf, startMember } from '../../support/piko/cluster.ts'
 import { cleanUp } from '../../support/runner/clean-up.ts'
 import { tryAccess } from '../../support/auth/try-access.ts'
 import { beginServer, ENDPOINT } from '../../support/piko/piko.ts'
-import { runPiko } from '../../support/piko/run-piko.ts'
+import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** When a starting node opens its ports, in a cluster that shares records. */
@@ -141,4 +141,64 @@ test('after the join timeout a node starts anyway, and reports itself as unsynce
   await node.log.logged('caught up with the cluster')
   expect(await metricOf(node, 'piko_node_uninformed')).toBe(0)
   expect(await metricOf(node, 'piko_problem{code="uninformed"}')).toBe(0)
+})
+
+const WRITES = ['token revoke --sub lost', 'tenant create acme']
+const NOT_JOINED = 'piko: warning: this node has not joined its cluster'
+
+test.each(WRITES)('%s warns on a node that is still waiting for its peers', async (command) => {
+  const [own, admin] = await Promise.all([freeAddress(), freeAddress()])
+  const flags = flagsOf(own, [own, await silentAddress()])
+  const { log } = beginServer([...flags, `--admin.bind-addr=${formatHostPort(admin)}`])
+  await log.logged('waiting for the nodes to join')
+  const { code, stderr } = await runPiko(`${command} ${atNode({ addresses: { admin } })}`)
+  expect([code, stderr]).toEqual([0, expect.stringContaining(NOT_JOINED)])
+})
+
+test('a write warns on a node that started without its peers, until it stops looking for them', async () => {
+  const [own, silent] = [await freeAddress(), await silentAddress()]
+  const node = await startMember('n1', flagsOf(own, [own, silent], '100ms'))
+  const revoke = async () => (await runPiko(`${WRITES[0]} ${atNode(node)}`)).stderr
+  expect(await revoke()).toContain(NOT_JOINED)
+  silent.close()
+  await node.log.logged('caught up with the cluster')
+  expect(await revoke()).not.toContain(NOT_JOINED)
+})
+
+test('a write does not warn on a single node, at a first start or in a ready cluster', async () => {
+  const list = await Promise.all([1, 2].map(freeAddress))
+  const starts = [SHARED, flagsOf(list[0], list), flagsOf(list[1], list)]
+  for (const [i, flags] of starts.entries()) {
+    const node = await startMember(`n${i}`, flags)
+    const { code, stderr } = await runPiko(`${WRITES[0]} ${atNode(node)}`)
+    expect([code, stderr]).toEqual([0, expect.not.stringContaining(NOT_JOINED)])
+  }
+})
+
+test("an event stream that resumes on a starting node gets its peers' events", async () => {
+  const old = await startMember('old', SHARED)
+  const api = new ApiClient(old)
+  for (const sub of ['before', 'during']) await api.get('revokeTokens', { body: { sub } })
+  const { events } = await api.get('listEvents')
+  const after = events.find(({ subject }) => subject === 'before').id
+  const [own, admin] = await Promise.all([freeAddress(), freeAddress()])
+  const flags = flagsOf(own, [old.addresses.gossip])
+  const { server, started } = beginServer([...flags, `--admin.bind-addr=${formatHostPort(admin)}`])
+  // Resume the stream at the moment when the admin port is open, but the gossip port is not.
+  const url = `http://${formatHostPort(admin)}/api/v1/events?types=token.revoked`
+  const recent = async () => new ApiClient({ addresses: { admin } }).get('listEvents')
+  const { gossipPort } = server.components
+  let stream
+  vi.spyOn(gossipPort, 'listen').mockImplementationOnce(async (address) => {
+    stream = await fetch(url, { headers: { 'last-event-id': after } })
+    return gossipPort.listen(address)
+  })
+  await started
+  await expect.poll(async () => JSON.stringify(await recent())).toContain('"during"')
+  await api.get('revokeTokens', { body: { sub: 'later' } })
+  let text = ''
+  for await (const chunk of stream.body.pipeThrough(new TextDecoderStream())) {
+    if ((text += chunk).includes('"later"')) break
+  }
+  expect(text).toContain('"during"')
 })

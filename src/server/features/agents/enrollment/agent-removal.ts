@@ -28,10 +28,11 @@ export async function writeRemoval(
     writes.push(records.putAll(AGENT_RECORD, [[key, markRemoved(agent)]]))
   const results = await Promise.all(writes)
   const missingNodes = results.flatMap((result) => result.missing_nodes ?? [])
-  return toWriteResult(
+  const mergedResult = toWriteResult(
     results.every(({ durable }) => durable),
     [...new Map(missingNodes.map((node) => [node.id, node])).values()],
   )
+  return { ...results[0], ...mergedResult }
 }
 
 /**
