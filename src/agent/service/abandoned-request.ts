@@ -6,9 +6,9 @@ import type { SocketPool } from '#io/net/pool/socket-pool.ts'
 import { abortSocket } from '#io/net/socket/abort-socket.ts'
 
 /**
- * Sends the rest of a complete request whose client has left, and then FIN. A request that still
- * waits in a queue is dropped. The socket stays open until the service responds or closes, because
- * input to a closed socket, such as a TLS session ticket, would cause a reset.
+ * Sends the rest of a complete request whose client has left, and then FIN. While bytes remain,
+ * the socket stays open until the service responds or closes, because input to a closed socket,
+ * such as a TLS session ticket, would cause a reset.
  */
 export async function finishAbandonedRequest(
   socket: PooledSocket,
@@ -18,8 +18,9 @@ export async function finishAbandonedRequest(
   socket.flushWrites()
   const bufferedBytes = socket.unsentBytes
   const countMax = ABANDONED_REQUESTS_MAX[isSmallBody(bufferedBytes) ? 'small' : 'large']
-  if (bufferedBytes === 0 || socket.isQueued || pool.abandonedCount >= countMax)
-    return socket.destroy()
+  const isAlreadySent = bufferedBytes === 0
+  const shouldDrop = pool.abandonedCount >= countMax || socket.isQueued
+  if (isAlreadySent || shouldDrop) return socket.destroy()
   let close!: () => void
   const closing = new Promise<void>((resolve) => (close = () => resolve()))
   const onData = (): void => {
