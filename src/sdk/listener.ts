@@ -195,6 +195,8 @@ export class Listener
     const http1Server = toHttp1Server(server)
     return this.on('connection', (connection) => {
       http1Server.emit('connection', connection)
+      // A TLS socket ends the connection itself, once it has sent the data that it still buffers.
+      if ('setSecureContext' in server) connection.allowHalfOpen = true
     })
   }
 

@@ -3,8 +3,8 @@ import { createServer, get } from 'node:http'
 import type { IncomingMessage } from 'node:http'
 import { createServer as createTcpServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
-import { text } from 'node:stream/consumers'
-import { createServer as createTlsServer } from 'node:tls'
+import { buffer, text } from 'node:stream/consumers'
+import { connect as connectTls, createServer as createTlsServer } from 'node:tls'
 import { Agent, fetch } from 'undici'
 import { expect, onTestFinished, test } from 'vitest'
 import { dial, EndpointAgent, endpointConnector } from '#sdk/index.ts'
@@ -147,6 +147,18 @@ test('forwardTo forwards connections to a service, and logs when the service is 
   })
   await logger.logged('service unreachable')
   expect(() => listener.forwardTo('nowhere')).toThrow('address: nowhere is')
+})
+
+test('listener.serve: a TLS server sends all of its reply to a client that has half-closed', async () => {
+  const { url, dialUrl } = await startNode()
+  const authority = new TestCa()
+  const server = createTlsServer(readCertificate(authority.issue()), (tls) => tls.pipe(tls))
+  const listener = (await startListener(url)).serve(server)
+  const socket = await dial(ENDPOINT, { url: dialUrl, allowHalfOpen: true })
+  const client = connectTls({ socket, ca: authority.pem, servername: 'localhost' })
+  await once(client, 'secureConnect')
+  expect((await buffer(client.end(Buffer.alloc(5_000_000)))).length).toBe(5_000_000)
+  await expect.poll(() => listener.connectionCount).toBe(0)
 })
 
 test('forwardTo forwards connections to a TLS service', async () => {
