@@ -64,3 +64,18 @@ test('EventView: a client that has received no events resumes from where it firs
   expect(texts[0]).not.toContain('data:')
   expect(texts[1]?.match(/"subject":"\w+"/g)).toEqual(['"subject":"between"'])
 })
+
+test('EventView: an event from a sync is not repeated when its broadcast arrives', async () => {
+  const bus = new EventBus('n1')
+  const log = new EventLog('l1')
+  const event = new EventBus('n2').emit({ type: 'node.left', subject: 'synced' })
+  log.addMissed([event])
+  const [response, client] = await connection()
+  const stream = new EventStream<EventDocument>(response, '')
+  await new EventView(bus, log).follow({}, { after: '', last: 0 }, stream)
+  bus.deliver(event)
+  bus.emit({ type: 'node.left', subject: 'live' })
+  response.end()
+  const text = Buffer.concat(await client.toArray()).toString()
+  expect(text.match(/"subject":"\w+"/g)).toEqual(['"subject":"synced"', '"subject":"live"'])
+})
