@@ -96,5 +96,5 @@ test('sendRequest: rejects if the server switches protocols', async () => {
   const send = await serve((_request, response) => {
     response.writeHead(101, { connection: 'upgrade', upgrade: 'websocket' }).flushHeaders()
   })
-  await expect(send()).rejects.toThrow('closed without a response')
+  await expect(send()).rejects.toThrow('answered 101')
 })
