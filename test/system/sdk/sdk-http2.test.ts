@@ -15,6 +15,7 @@ async function startServing(onStream: (stream: ServerHttp2Stream, path: string) 
   server.on('stream', (stream, headers) => onStream(stream, headers[':path'] ?? ''))
   const listener = await startListener(url)
   listener.serve(server)
+  await node.log.logged('upstream connected')
   return node
 }
 
@@ -116,6 +117,7 @@ test('listener.serve: serves a gRPC server that listens on no port', async () =>
   const service = await GrpcService.start(ServerCredentials.createInsecure())
   const listener = await startListener(url)
   listener.serve(service.injector())
+  await node.log.logged('upstream connected')
   const client = new GrpcClient(node.addresses.proxy, ChannelCredentials.createInsecure())
   const unary = client.call('Unary').send('hello').end()
   expect(await unary.text()).toBe('hello')

@@ -67,6 +67,7 @@ async function checkRows(kind, rows) {
   const { node, url } = await startNode()
   const program = new RunningProgram(['test/support/piko/sdk-program.js', url, ENDPOINT, kind])
   await program.line(/^ready$/)
+  await node.log.logged('upstream connected')
   const check = async () => {
     const results = await Promise.all(
       rows.map(async (row) => [row, await exchange(node.addresses.proxy.port, program, row)]),

@@ -10,9 +10,17 @@ import { fetchEndpoint, startNode, startServing } from '../../support/piko/sdk.t
 
 /** Fetch handlers as upstreams: `serve`. */
 
+/** Serves the endpoint, and waits until the node's other workers can route to it. */
+async function serveOn(node, handler, options = {}) {
+  const url = `http://127.0.0.1:${node.addresses.upstream.port}`
+  const listener = await startServing(url, handler, options)
+  await node.log.logged('upstream connected')
+  return listener
+}
+
 test("a handler receives the client's method, URL, headers and body", async () => {
-  const { node, url } = await startNode()
-  await startServing(url, async (request, facts) => {
+  const { node } = await startNode()
+  await serveOn(node, async (request, facts) => {
     const { method, url: asked, headers } = request
     const body = await request.text()
     return Response.json({ method, asked, field: headers.get('x-field'), body, ...facts })
@@ -35,8 +43,8 @@ test("a handler receives the client's method, URL, headers and body", async () =
 })
 
 test("a handler's status, headers and each Set-Cookie reach the client", async () => {
-  const { node, url } = await startNode()
-  await startServing(url, () => {
+  const { node } = await startNode()
+  await serveOn(node, () => {
     const headers = new Headers({ 'x-one': '1' })
     headers.append('set-cookie', 'a=1; Path=/')
     headers.append('set-cookie', 'b=2')
@@ -49,16 +57,16 @@ test("a handler's status, headers and each Set-Cookie reach the client", async (
 })
 
 test('a Hono app works as a handler', async () => {
-  const { node, url } = await startNode()
+  const { node } = await startNode()
   const app = new Hono()
   app.get('/hello/:name', (context) => context.text(`hello ${context.req.param('name')}`))
-  await startServing(url, (request) => app.fetch(request))
+  await serveOn(node, (request) => app.fetch(request))
   expect(await (await fetchEndpoint(node, '/hello/you')).text()).toBe('hello you')
 })
 
 test('request and response bodies are both streamed', async () => {
-  const { node, url } = await startNode()
-  await startServing(url, ({ body }) => new Response(body))
+  const { node } = await startNode()
+  await serveOn(node, ({ body }) => new Response(body))
   const client = await dialPort(node.addresses.proxy)
   client.send(`POST / HTTP/1.1\r\nHost: ${ENDPOINT}.x\r\nContent-Length: 2\r\n\r\na`)
   const [first] = (await once(client.socket, 'data')) as [Buffer]
@@ -74,9 +82,9 @@ test('request and response bodies are both streamed', async () => {
 })
 
 test("the request's signal is aborted when the client disconnects", async () => {
-  const { node, url } = await startNode(['--proxy.http.half-close-timeout', '500ms'])
+  const { node } = await startNode(['--proxy.http.half-close-timeout', '500ms'])
   const handled: AbortSignal[] = []
-  await startServing(url, async ({ signal }) => {
+  await serveOn(node, async ({ signal }) => {
     handled.push(signal)
     await once(signal, 'abort')
     return new Response('too late')
@@ -92,9 +100,9 @@ test("the request's signal is aborted when the client disconnects", async () => 
 })
 
 test('a handler can read a small body after its connection has closed', async () => {
-  const { node, url } = await startNode()
+  const { node } = await startNode()
   const requests = []
-  const listener = await startServing(url, (request) => {
+  const listener = await serveOn(node, (request) => {
     requests.push(request)
     return new Response(null, { status: 202 })
   })
@@ -104,8 +112,8 @@ test('a handler can read a small body after its connection has closed', async ()
 })
 
 test('an unread upload that slightly exceeds the flow-control window is freed', async () => {
-  const { node, url } = await startNode()
-  const listener = await startServing(url, async (_, { incoming }) => {
+  const { node } = await startNode()
+  const listener = await serveOn(node, async (_, { incoming }) => {
     await expect.poll(() => incoming.socket.stream.receivedBytes).toBeGreaterThanOrEqual(256 * 1024)
     return new Response(null, { status: 401 })
   })
@@ -117,9 +125,9 @@ test('an unread upload that slightly exceeds the flow-control window is freed', 
 })
 
 test('a short stream that answers a HEAD request is not cancelled', async () => {
-  const { node, url } = await startNode()
+  const { node } = await startNode()
   const { readable, writable } = new TransformStream()
-  await startServing(url, () => new Response(readable))
+  await serveOn(node, () => new Response(readable))
   const answered = fetchEndpoint(node, '/', { method: 'HEAD' })
   const writer = writable.getWriter()
   for (let i = 0; i < 5; i++) await writer.write(new Uint8Array(1000))
@@ -128,10 +136,10 @@ test('a short stream that answers a HEAD request is not cancelled', async () => 
 })
 
 test('a handler that throws results in a 500, and the error is logged', async () => {
-  const { node, url } = await startNode()
+  const { node } = await startNode()
   const logger = new LogWatch()
-  await startServing(
-    url,
+  await serveOn(
+    node,
     () => {
       throw new Error('no database')
     },
@@ -151,9 +159,9 @@ test.each([
 ])(
   'a request that the Fetch API cannot represent gets 400: %s with Host %s',
   async (method, host) => {
-    const { node, url } = await startNode()
+    const { node } = await startNode()
     const logger = new LogWatch()
-    await startServing(url, () => new Response('handled'), { logger })
+    await serveOn(node, () => new Response('handled'), { logger })
     const client = await dialPort(node.addresses.proxy)
     client.send(`${method} / HTTP/1.1\r\nHost: ${host}\r\nx-piko-endpoint: ${ENDPOINT}\r\n\r\n`)
     expect((await client.message()).start).toBe('HTTP/1.1 400 Bad Request')
@@ -162,11 +170,11 @@ test.each([
 )
 
 test('a response body that fails midway reaches the client as an error, not as a complete response', async () => {
-  const { node, url } = await startNode()
+  const { node } = await startNode()
   const logger = new LogWatch()
   let fail = (): void => {}
-  await startServing(
-    url,
+  await serveOn(
+    node,
     () => {
       const body = new ReadableStream({
         start(controller) {
@@ -205,9 +213,9 @@ test.each([
   'a proxied response that fetch has decompressed reaches the client intact, without ' +
     'Content-Encoding: %s',
   async (encoding, body) => {
-    const { node, url } = await startNode()
+    const { node } = await startNode()
     const service = await encodingService(encoding, body)
-    await startServing(url, async (request) => fetch(service, { headers: request.headers }))
+    await serveOn(node, async (request) => fetch(service, { headers: request.headers }))
     const response = await fetchEndpoint(node, '/', { headers: { 'accept-encoding': encoding } })
     expect(response.headers.get('content-encoding')).toBe(null)
     expect(await response.text()).toBe(TEXT)
@@ -215,9 +223,9 @@ test.each([
 )
 
 test('a proxied response that fetch cannot decode keeps its Content-Encoding', async () => {
-  const { node, url } = await startNode()
+  const { node } = await startNode()
   const service = await encodingService('x-own', Buffer.from(TEXT))
-  await startServing(url, async () => fetch(service))
+  await serveOn(node, async () => fetch(service))
   const response = await fetchEndpoint(node)
   expect(response.headers.get('content-encoding')).toBe('x-own')
   expect(response.headers.get('content-length')).toBe(String(TEXT.length))
@@ -225,19 +233,19 @@ test('a proxied response that fetch cannot decode keeps its Content-Encoding', a
 })
 
 test('a proxied HEAD response keeps its Content-Encoding and Content-Length', async () => {
-  const { node, url } = await startNode()
+  const { node } = await startNode()
   const body = gzipSync(TEXT)
   const service = await encodingService('gzip', body)
-  await startServing(url, async ({ method }) => fetch(service, { method }))
+  await serveOn(node, async ({ method }) => fetch(service, { method }))
   const response = await fetchEndpoint(node, '/', { method: 'HEAD' })
   expect(response.headers.get('content-encoding')).toBe('gzip')
   expect(response.headers.get('content-length')).toBe(String(body.length))
 })
 
 test('a body that the handler compressed itself is sent unchanged', async () => {
-  const { node, url } = await startNode()
+  const { node } = await startNode()
   const headers = { 'content-encoding': 'gzip' }
-  await startServing(url, () => new Response(gzipSync(TEXT), { headers }))
+  await serveOn(node, () => new Response(gzipSync(TEXT), { headers }))
   const client = await dialPort(node.addresses.proxy)
   client.send(`GET / HTTP/1.1\r\nHost: ${ENDPOINT}.x\r\n\r\n`)
   expect(gunzipSync((await client.message()).body).toString()).toBe(TEXT)
@@ -247,10 +255,10 @@ test.each([
   ['longer', '3'],
   ['shorter', '5'],
 ])('a response whose body is %s than its Content-Length is aborted', async (what, length) => {
-  const { node, url } = await startNode()
+  const { node } = await startNode()
   const logger = new LogWatch()
   const headers = { 'content-length': length }
-  await startServing(url, () => new Response('four', { headers }), { logger })
+  await serveOn(node, () => new Response('four', { headers }), { logger })
   await expect(fetchEndpoint(node).then(async (response) => response.text())).rejects.toThrow(
     /fetch failed|terminated/,
   )
