@@ -16,6 +16,8 @@ const RETRY_DELAY_MS = 50
 
 const toOutcome = (status) => (status === 503 ? 'refused' : `status ${status}`)
 
+export const getDownloadPath = (index) => `/file/${index}`
+
 function dial(bed, index, options = {}) {
   const localAddress = `127.0.1.${1 + (index % ADDRESS_COUNT)}`
   const { secureContext, proxyPort: port } = bed
@@ -74,7 +76,7 @@ export async function isAnswered(bed, endpoint) {
 
 /** Each client resolves with its outcome, or rejects if its connection failed. */
 export const CLIENTS = {
-  download: async (bed, index) => download(bed, index, '/file'),
+  download: async (bed, index) => download(bed, index, getDownloadPath(index)),
   chunked: async (bed, index) => download(bed, index, '/chunked'),
 
   async http2(bed, index) {

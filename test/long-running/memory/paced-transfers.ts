@@ -1,4 +1,4 @@
-import { once } from 'node:events'
+import { EventEmitter, once } from 'node:events'
 import { createServer } from 'node:http'
 import { createServer as createTcpServer } from 'node:net'
 import { loadLibc } from '#io/memory/libc.ts'
@@ -25,6 +25,8 @@ export function boundPeerSocket({ _handle: { fd } }) {
 /** Sends a known pattern at full speed, and reads and checks it at 16 KB/s. */
 export class PacedTransfers {
   readonly ticker = new Ticker()
+  /** Emits the URL of each request that reaches the HTTP service. */
+  readonly arrivals = new EventEmitter()
   byteCount = 0
   /** How much each reader takes at full speed first, which makes Linux grow the socket buffers. */
   fastBytes = 0
@@ -83,6 +85,7 @@ export class PacedTransfers {
   /** Starts the HTTP and TCP services behind the agent. */
   async startServices() {
     const http = createServer({ requestTimeout: 0 }, (request, response) => {
+      this.arrivals.emit(request.url)
       if (request.url === '/') request.resume().on('end', () => response.end('ok'))
       else if (request.method === 'PUT')
         void this.receive(request, () => {}).then((outcome) => response.end(outcome))

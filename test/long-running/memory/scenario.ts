@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { CLIENTS, isAnswered } from './clients.ts'
+import { once } from 'node:events'
+import { CLIENTS, getDownloadPath, isAnswered } from './clients.ts'
 import { PacedTransfers } from './paced-transfers.ts'
 import { Testbed } from './testbed.ts'
 
@@ -84,14 +85,20 @@ async function runBurst(bed, burst) {
   return { outcomes, answeredShare, recoveryMs: await measureRecovery(bed) }
 }
 
-async function startClients(bed, { client, count, rate }) {
+/** With `inTransitMax`, at most that many downloads' requests are on their way to the service. */
+async function startClients(bed, { client, count, rate, inTransitMax }) {
   const clients = []
+  const inTransit = []
   const startMs = performance.now()
   for (let index = 0; index < count; index++) {
     if (rate === undefined) await clients[index - DIAL_CONCURRENCY]
     else if (index % 10 === 0)
       await bed.ticker.after(Math.max(0, startMs + (index * 1_000) / rate - performance.now()))
     clients.push(CLIENTS[client](bed, index).catch(() => 'closed'))
+    if (inTransitMax === undefined) continue
+    const arrival = once(bed.transfers.arrivals, getDownloadPath(index))
+    inTransit.push(Promise.race([arrival, clients[index]]))
+    if (inTransit.length === inTransitMax) await inTransit.shift()
   }
   return clients
 }
