@@ -8,10 +8,10 @@ metadata:
   name: piko
   namespace: piko
   labels:
-    helm.sh/chart: piko-1.2.3
+    helm.sh/chart: piko-2.0.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   selector:
@@ -34,10 +34,10 @@ metadata:
   name: piko
   namespace: piko
   labels:
-    helm.sh/chart: piko-1.2.3
+    helm.sh/chart: piko-2.0.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   # Prometheus alert rules for Piko nodes. `critical` means that clients are affected or soon will be.
@@ -302,10 +302,10 @@ metadata:
   name: piko-dashboard-nodes
   namespace: piko
   labels:
-    helm.sh/chart: piko-1.2.3
+    helm.sh/chart: piko-2.0.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
     grafana_dashboard: "1"
 data:
@@ -319,10 +319,10 @@ metadata:
   name: piko-dashboard-overview
   namespace: piko
   labels:
-    helm.sh/chart: piko-1.2.3
+    helm.sh/chart: piko-2.0.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
     grafana_dashboard: "1"
 data:
@@ -336,10 +336,10 @@ metadata:
   name: piko-agent
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-1.2.3
+    helm.sh/chart: piko-agent-2.0.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: "piko-agent"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   selector:
@@ -362,10 +362,10 @@ metadata:
   name: piko-agent
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-1.2.3
+    helm.sh/chart: piko-agent-2.0.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: "piko-agent"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   # Prometheus alert rules for Piko agents. Agents expose metrics only if server.enabled is set.
@@ -416,10 +416,10 @@ metadata:
   name: piko-agent-dashboard-agents
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-1.2.3
+    helm.sh/chart: piko-agent-2.0.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: "piko-agent"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
     grafana_dashboard: "1"
 data:

@@ -10,10 +10,10 @@ metadata:
   name: piko-agent
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-1.2.3
+    helm.sh/chart: piko-agent-2.0.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: "piko-agent"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -31,10 +31,10 @@ metadata:
   name: piko-agent
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-1.2.3
+    helm.sh/chart: piko-agent-2.0.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: "piko-agent"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 ---
@@ -45,10 +45,10 @@ metadata:
   name: piko-agent
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-1.2.3
+    helm.sh/chart: piko-agent-2.0.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: "piko-agent"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
 data:
   agent.yaml: |
@@ -71,10 +71,10 @@ metadata:
   name: piko-agent-allow-limit
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-1.2.3
+    helm.sh/chart: piko-agent-2.0.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: "piko-agent"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
 data:
   allow-limit.yaml: |
@@ -87,10 +87,10 @@ metadata:
   name: piko-agent
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-1.2.3
+    helm.sh/chart: piko-agent-2.0.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: "piko-agent"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   replicas: 2
@@ -107,10 +107,10 @@ spec:
   template:
     metadata:
       labels:
-        helm.sh/chart: piko-agent-1.2.3
+        helm.sh/chart: piko-agent-2.0.0
         app.kubernetes.io/name: piko-agent
         app.kubernetes.io/instance: "piko-agent"
-        app.kubernetes.io/version: "1.2.3"
+        app.kubernetes.io/version: "2.0.0"
         app.kubernetes.io/managed-by: Helm
       annotations:
         # Roll the pods when the config changes, since not all settings can be reloaded.
@@ -139,7 +139,7 @@ spec:
               app.kubernetes.io/name: piko-agent
       containers:
         - name: piko
-          image: "piko:1.2.3"
+          image: "piko:2.0.0"
           imagePullPolicy: IfNotPresent
           args:
             - agent

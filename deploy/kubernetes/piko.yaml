@@ -10,10 +10,10 @@ metadata:
   name: piko
   namespace: piko
   labels:
-    helm.sh/chart: piko-1.2.3
+    helm.sh/chart: piko-2.0.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -56,10 +56,10 @@ metadata:
   name: piko
   namespace: piko
   labels:
-    helm.sh/chart: piko-1.2.3
+    helm.sh/chart: piko-2.0.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -77,10 +77,10 @@ metadata:
   name: piko
   namespace: piko
   labels:
-    helm.sh/chart: piko-1.2.3
+    helm.sh/chart: piko-2.0.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 ---
@@ -91,10 +91,10 @@ metadata:
   name: piko
   namespace: piko
   labels:
-    helm.sh/chart: piko-1.2.3
+    helm.sh/chart: piko-2.0.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
 data:
   server.yaml: |
@@ -129,10 +129,10 @@ metadata:
   name: piko-nodes
   namespace: piko
   labels:
-    helm.sh/chart: piko-1.2.3
+    helm.sh/chart: piko-2.0.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   clusterIP: None
@@ -159,10 +159,10 @@ metadata:
   name: piko-proxy
   namespace: piko
   labels:
-    helm.sh/chart: piko-1.2.3
+    helm.sh/chart: piko-2.0.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   type: ClusterIP
@@ -184,10 +184,10 @@ metadata:
   name: piko-upstream
   namespace: piko
   labels:
-    helm.sh/chart: piko-1.2.3
+    helm.sh/chart: piko-2.0.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   type: ClusterIP
@@ -209,10 +209,10 @@ metadata:
   name: piko-admin
   namespace: piko
   labels:
-    helm.sh/chart: piko-1.2.3
+    helm.sh/chart: piko-2.0.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   type: ClusterIP
@@ -233,10 +233,10 @@ metadata:
   name: piko
   namespace: piko
   labels:
-    helm.sh/chart: piko-1.2.3
+    helm.sh/chart: piko-2.0.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: "piko"
-    app.kubernetes.io/version: "1.2.3"
+    app.kubernetes.io/version: "2.0.0"
     app.kubernetes.io/managed-by: Helm
   annotations:
     piko/replicas: values
@@ -254,10 +254,10 @@ spec:
   template:
     metadata:
       labels:
-        helm.sh/chart: piko-1.2.3
+        helm.sh/chart: piko-2.0.0
         app.kubernetes.io/name: piko
         app.kubernetes.io/instance: "piko"
-        app.kubernetes.io/version: "1.2.3"
+        app.kubernetes.io/version: "2.0.0"
         app.kubernetes.io/managed-by: Helm
       annotations:
         # Roll the pods when the config changes, since not all settings can be reloaded.
@@ -303,7 +303,7 @@ spec:
               app.kubernetes.io/name: piko
       containers:
         - name: piko
-          image: "piko:1.2.3"
+          image: "piko:2.0.0"
           imagePullPolicy: IfNotPresent
           args:
             - server

@@ -1,2 +1,2 @@
 /** Piko's version. Do not edit it: `npm version` copies it from package.json. */
-export const VERSION = '1.2.3'
+export const VERSION = '2.0.0'
