@@ -66,8 +66,10 @@ export class Server implements Reloadable<ServerConfig> {
     this.pool = pool
     this.components = new PrimaryComponents(config, logger, valueSources, pool)
     // A development node is meant to forget its state.
-    const { problems, records } = this.components
-    if (options.dev === undefined) problems.watch(() => getMemoryOnlyProblems(records))
+    const needsStorage = options.dev === undefined
+    const { problems, records, membership } = this.components
+    records.expect({ needsStorage, hasJoined: () => membership.hasJoined })
+    if (needsStorage) problems.watch(() => getMemoryOnlyProblems(records))
   }
 
   get metrics(): Metrics {
@@ -116,7 +118,7 @@ export class Server implements Reloadable<ServerConfig> {
     components.records.start()
     // Sync endpoints, tenants, blocks and revocations from peers before anything depends on them.
     await components.membership.join()
-    await components.records.finishStartup(() => components.membership.isUnsynced)
+    await components.records.finishStartup()
     await components.features.restore()
     await components.traffic.holdEndpoints(await components.savedRoutes.load())
     void components.features.start()

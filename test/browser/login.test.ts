@@ -4,7 +4,7 @@ import { formatHostPort } from '#std/host-port.ts'
 import { ApiClient } from '../support/admin/api-client.ts'
 import { openPage, whyNoChromium } from '../support/pages/browser.ts'
 import { openDashboard } from '../support/pages/dashboard-page.ts'
-import { LoginFixture } from '../support/auth/login-fixture.ts'
+import { ANY_USER, LoginFixture } from '../support/auth/login-fixture.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** Logins in a real browser at a real provider. `PIKO_PICTURES=folder` saves what it sees. */
@@ -144,7 +144,7 @@ test.each(Object.entries(WORKERS))(
     // The worker stays in place, as its script needs no login.
     const { fixture, page } = await openApp(response, [
       { endpoint: 'wiki', path: '/sw.js', allow: ['public'] },
-      { endpoint: 'wiki', allow: ['login'] },
+      { endpoint: 'wiki', allow: ['login'], claims: ANY_USER },
     ])
     await page.context().clearCookies()
     const url = fixture.url('wiki', '/page?a=%20b&c')
@@ -186,7 +186,7 @@ test('login: an app whose service worker serves every page returns to its URL af
 test('login: submitting a form without a session shows a page with a sign-in link', async () => {
   const { fixture, page } = await openApp('fetch(request)', [
     { endpoint: 'wiki', path: '/sw.js', allow: ['public'] },
-    { endpoint: 'wiki', allow: ['login'] },
+    { endpoint: 'wiki', allow: ['login'], claims: ANY_USER },
   ])
   const url = fixture.url('wiki', '/edit?page=1')
   await page.goto(url)

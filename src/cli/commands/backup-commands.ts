@@ -218,7 +218,6 @@ function sumResults(results: readonly ImportedDocument[]): ImportedDocument {
   const nodes = results.flatMap(({ missing_nodes: missingNodes = [] }) => missingNodes)
   const uniqueMissingNodes = [...new Map(nodes.map((node) => [node.id, node])).values()]
   return {
-    ...results[0],
     restored: sum((result) => result.restored),
     unchanged: sum((result) => result.unchanged),
     changed_since: sum((result) => result.changed_since),

@@ -32,9 +32,15 @@ const RULES: Collection<RuleDocument> = {
     ENDPOINT: 'endpoint',
     TENANT: 'tenant',
     PATH: 'path',
-    ADMITS: ({ admits, invalid }) =>
-      invalid === undefined ? admits : `${admits}, because the rule is invalid: ${invalid}`,
+    ADMITS: describeAccess,
   },
+}
+
+function describeAccess({ name, admits, invalid, implied_by: impliedBy }: RuleDocument): string {
+  if (impliedBy !== undefined) return `${admits} (implied by ${impliedBy})`
+  if (invalid === undefined) return admits
+  const remedy = name === undefined ? '' : `; repair it with "piko rule update ${name}" or "rule set"`
+  return `${admits}, because the rule is invalid: ${invalid}${remedy}`
 }
 
 const HISTORY: Collection<PikoEvent> = {

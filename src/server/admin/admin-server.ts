@@ -32,7 +32,7 @@ import { serializeStatus, getStatusPage, type StatusSource } from './status-sour
 
 export interface AdminServerOptions extends Pick<
   ApiOptions,
-  'events' | 'writeTracker' | 'tenants'
+  'events' | 'records' | 'listImpliedRestrictions' | 'tenants'
 > {
   readonly nodeId: string
   readonly status: StatusSource
@@ -124,7 +124,8 @@ export class AdminServer {
       logger,
       tenants: options.tenants,
       events: options.events,
-      writeTracker: options.writeTracker,
+      records: options.records,
+      listImpliedRestrictions: options.listImpliedRestrictions,
     })
     this.server = new LocalServer({
       name: 'admin',

@@ -23,6 +23,7 @@ import type { Announcer } from '../cluster/membership/membership.ts'
 import type { NodeLimits } from '../ingress/limits/node-limits.ts'
 import type { AccessMethod, InternalHostHandler } from '../ingress/access/access-method.ts'
 import type { OpenConnections } from '../ingress/access/open-connections.ts'
+import type { ImpliedRules } from '../ingress/access/rules/implied-rules.ts'
 import type { AccessRules } from '../ingress/access/rules/access-rules.ts'
 import type { HostDirectory } from '../ingress/hosts/host-directory.ts'
 import type { PublicOrigins } from '../ingress/hosts/public-origins.ts'
@@ -74,6 +75,7 @@ export interface NodeServices {
   readonly openConnections: OpenConnections
   readonly hosts: HostDirectory
   readonly accessRules: AccessRules
+  readonly impliedRules: Pick<ImpliedRules, 'update'>
   readonly publicOrigins: PublicOrigins
   readonly shareDomain: ShareDomain
   readonly shares: ShareEndpoints

@@ -1,6 +1,7 @@
 import type { Logger } from '#io/log/logger.ts'
 import { oncePerMicrotask } from '#io/net/loop/once-per-microtask.ts'
 import type { AccessRules } from '../ingress/access/rules/access-rules.ts'
+import type { ForwardingPolicy } from '../ingress/access/forwarding-policy.ts'
 import type { GossipPort } from '../cluster/membership/gossip-port.ts'
 import type { ServerConfig } from '../settings.ts'
 import type { TenantDirectory } from '../base/tenants/tenant-directory.ts'
@@ -13,6 +14,7 @@ import {
 
 interface ExposureMonitorDeps {
   readonly accessRules: AccessRules
+  readonly forwarding: ForwardingPolicy
   readonly tenants: TenantDirectory
   readonly gossipPort: Pick<GossipPort, 'setClosed'>
 }
@@ -50,6 +52,24 @@ export class ExposureMonitor {
     }
   }
 
+  /**
+   * Describes the restrictions that the node adds because of its access rules and TCP ports. The
+   * command or reload that adds one reports it.
+   */
+  listImpliedRestrictions(): string[] {
+    const { accessRules, forwarding } = this.deps
+    return [
+      ...forwarding.describeRuleDefaults(),
+      ...accessRules.impliedRules.map(({ tenant, endpoint, impliedBy = '' }) => {
+        const name = tenant === '' ? endpoint : `${tenant}/${endpoint}`
+        return (
+          `without proxy.auth, ${impliedBy} also restricts ${name} on the proxy port (see ` +
+          `"piko rule list"; a rule of your own for ${name} overrides this)`
+        )
+      }),
+    ]
+  }
+
   reload(config: ServerConfig): void {
     this.config = config
     this.reevaluate()
@@ -60,8 +80,9 @@ export class ExposureMonitor {
    * are open now.
    */
   startLogging(logger: Logger, { skipOpenPorts }: { readonly skipOpenPorts: boolean }): void {
-    if (skipOpenPorts)
-      this.loggedWarnings = new Set(Array.from(openPortWarnings(this.settings), ({ text }) => text))
+    const openPorts = skipOpenPorts ? [...openPortWarnings(this.settings)] : []
+    const skipped = [...openPorts.map(({ text }) => text), ...this.listImpliedRestrictions()]
+    this.loggedWarnings = new Set(skipped)
     this.logger = logger
     this.reevaluate()
   }
@@ -70,7 +91,10 @@ export class ExposureMonitor {
     const { settings, logger } = this
     this.deps.gossipPort.setClosed(gossipBypassesAuth(settings))
     if (logger === undefined) return
-    const warnings = [...exposureWarnings(settings)]
+    const warnings = [
+      ...exposureWarnings(settings),
+      ...this.listImpliedRestrictions().map((text) => ({ text })),
+    ]
     for (const { text, ...logFields } of warnings)
       if (!this.loggedWarnings.has(text)) logger.warn(text, logFields)
     this.loggedWarnings = new Set(warnings.map(({ text }) => text))

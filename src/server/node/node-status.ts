@@ -32,7 +32,7 @@ import { isShare } from '../ingress/hosts/share-domain.ts'
 /** Returns this node's version, clock and security settings. */
 export function buildNodeReport(
   settings: PortSettings & ServerConfig,
-  { authentication, tls, tenants, table, shareDomain, accessRules }: RoutingServices,
+  { authentication, tls, tenants, table, shareDomain, accessRules, forwarding }: RoutingServices,
 ): NodeReport {
   return {
     version: VERSION,
@@ -42,10 +42,10 @@ export function buildNodeReport(
     rule_warnings: [
       ...ruleWarnings(settings, tenants.all()),
       ...sharingWarnings(settings),
-      ...findHttpOnlyOverrides(accessRules.all),
+      ...findHttpOnlyOverrides(accessRules.explicitRules),
     ],
-    identity_warnings: [...identityWarnings(settings)],
-    host_warnings: hostWarnings(settings, accessRules.all.length > 0),
+    identity_warnings: [...identityWarnings(settings, forwarding)],
+    host_warnings: hostWarnings(forwarding),
     sharing: {
       enabled: settings.sharing.enabled,
       http_only: settings.sharing.httpOnly,

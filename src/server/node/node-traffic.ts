@@ -60,6 +60,7 @@ export class NodeTraffic implements Traffic {
 
   reload(config: ServerConfig): void {
     const { hosts, proxy, listenerAdvertiser, webPageGuard, limits, tls, tracing } = this.components
+    this.components.forwarding.configure(config.proxy)
     this.components.exposureMonitor.reload(config)
     limits.reload(config)
     hosts.configure(config.proxy.hosts)
@@ -68,7 +69,6 @@ export class NodeTraffic implements Traffic {
     this.components.upstream.proxyTimeoutMs = config.proxy.timeoutMs
     this.components.upstream.proxies.configure(config.upstream)
     this.components.gracePeriodMs = config.gracePeriodMs
-    this.components.relays.forwardedPolicy = config.proxy.forwarded
     listenerAdvertiser.configure(config.proxy)
     this.components.accessRules.configure(config.proxy.access)
     this.components.policies.invalidate()

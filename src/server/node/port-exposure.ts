@@ -10,6 +10,7 @@ import {
 } from '../ingress/access/rules/rule-warnings.ts'
 import type { AccessRule } from '../ingress/access/rules/settings.ts'
 import { hasPath } from '../ingress/access/rules/rule-selection.ts'
+import type { ForwardingPolicy } from '../ingress/access/forwarding-policy.ts'
 import type { ProxyConfig } from '../proxy/settings.ts'
 import { isInRange, type TcpPortSettings } from '../proxy/tcp-port-settings.ts'
 
@@ -146,7 +147,7 @@ export function* openPortWarnings(settings: PortSettings): Generator<ExposureWar
       port === 'proxy' && getAccessRules(settings).length > 0
         ? `${risk} that no access rule protects; set proxy.auth, or make the last rule a ` +
           'non-public one for the endpoint "*" (run-time rules come after proxy.access, in name ' +
-          'order) and, if you use tenants, add another for the tenant "*"'
+          'order)'
         : `${risk}; set ${port}.auth or ${port}.tls.client_cas, or set ${port}.bind_addr to a ` +
           'loopback address'
     yield { text, port, address }
@@ -172,6 +173,8 @@ export function allowsUnauthenticated(
     const catchAllRule = getAccessRules(settings).find(
       (rule) => rule.endpoint === '*' && rule.tenant === tenant && !hasPath(rule),
     )
+    // Tenants without their own rule get `proxy.auth`, or else the other rule (see ImpliedRules).
+    if (catchAllRule === undefined && tenant === '*') return false
     const rules = catchAllRule === undefined ? [] : [catchAllRule]
     return findExposure({ rules, fallback, requiresCertificate }).summary.level === 'public'
   })
@@ -300,8 +303,9 @@ export function listPortAuthSettings(
 /** Describes how clients can forge identity headers that services are likely to rely on. */
 export function* identityWarnings(
   settings: PortSettings & { readonly proxy: ProxyConfig },
+  { forwarded }: ForwardingPolicy,
 ): Generator<string> {
-  const { forwarded, trustedProxies } = settings.proxy
+  const { trustedProxies } = settings.proxy
   if (forwarded === 'strict') return
   if (forwarded === 'trust' || trustedProxies.length > 0) {
     yield "a client's own X-Forwarded-User or X-Real-IP reaches services unless a proxy removes it"
@@ -312,11 +316,8 @@ export function* identityWarnings(
 }
 
 /** Warns if clients can bypass tokens or access rules by choosing a virtual host. */
-export function hostWarnings(
-  { proxy }: { readonly proxy: ProxyConfig },
-  hasRules: boolean,
-): string[] {
-  if (proxy.confineHost || !(hasRules || isAuthEnabled(proxy.auth))) return []
+export function hostWarnings({ hosts, hasAccessControl }: ForwardingPolicy): string[] {
+  if (hosts !== 'any' || !hasAccessControl) return []
   return ['a client of one endpoint can send any Host, and so reach other sites of its web server']
 }
 

@@ -15,6 +15,7 @@ import { AccessControl } from '../ingress/access/access-control.ts'
 import { TrustedProxies } from '../ingress/access/client-address.ts'
 import { createLinkFilter } from '../ingress/access/link-filter.ts'
 import { OpenConnections } from '../ingress/access/open-connections.ts'
+import { ImpliedRules } from '../ingress/access/rules/implied-rules.ts'
 import { RuleRateLimiter } from '../ingress/access/rules/rule-rates.ts'
 import { OpenPaths } from '../proxy/routing/open-paths.ts'
 import { ProxyPort } from '../proxy/proxy-port.ts'
@@ -111,6 +112,13 @@ export abstract class ProcessComponents extends RoutingServices implements NodeS
     accessControl: this.accessControl,
     logger: this.logger.child('auth'),
     metrics: this.metrics,
+  })
+  readonly impliedRules: ImpliedRules = new ImpliedRules({
+    proxy: this.config.proxy,
+    accessRules: this.accessRules,
+    tenants: this.tenants,
+    networkByService: this.table.networkByService,
+    listPorts: () => this.proxy.tcpPorts.list(),
   })
   readonly proxy = this.buildProxyPort()
 
@@ -279,7 +287,13 @@ export abstract class ProcessComponents extends RoutingServices implements NodeS
         publicOrigins: this.publicOrigins,
         hosts: this.hosts,
         tenants: this.tenants,
+        findTenantByHost: (host) => this.authentication.proxyGate.findTenantByHost(host),
       }),
+      forwarding: this.forwarding,
+      onTcpPortsChanged: () => {
+        this.impliedRules.update()
+        this.openConnections.invalidate()
+      },
       policies: this.policies,
       tracer: this.tracing?.requestTracer,
       retryBudget: this.retryBudget,

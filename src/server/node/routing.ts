@@ -7,6 +7,7 @@ import { KeyRing } from '../cluster/membership/key-ring.ts'
 import type { InternalHostHandler } from '../ingress/access/access-method.ts'
 import { AccessRules } from '../ingress/access/rules/access-rules.ts'
 import { EndpointPolicies } from '../ingress/access/endpoint-policy.ts'
+import { ForwardingPolicy } from '../ingress/access/forwarding-policy.ts'
 import { HostDirectory } from '../ingress/hosts/host-directory.ts'
 import { MemoryAdmission } from '../proxy/exchange/memory-admission.ts'
 import { PublicOrigins } from '../ingress/hosts/public-origins.ts'
@@ -79,6 +80,7 @@ export class RoutingServices extends CoreServices {
     findTenantByHost: (host) => this.authentication.proxyGate.findTenantByHost(host),
   })
   readonly accessRules = new AccessRules(this.config.proxy.access)
+  readonly forwarding: ForwardingPolicy = new ForwardingPolicy(this.config.proxy, this.accessRules)
   readonly exposureMonitor: ExposureMonitor = new ExposureMonitor(this.config, this)
   readonly balancingRules = new BalancingRules(this.config.proxy)
   readonly policies = new EndpointPolicies({
@@ -100,7 +102,7 @@ export class RoutingServices extends CoreServices {
       nodeId: this.nodeId,
       runtime: this.runtime,
       registry,
-      forwardedPolicy: config.proxy.forwarded,
+      getForwardedPolicy: () => this.forwarding.forwarded,
       metrics: this.metrics,
       logger: this.logger.child('relay'),
       dial: (address) =>

@@ -20,6 +20,7 @@ import { peerAddress } from '#io/net/socket/peer-address.ts'
 import type { HostPort } from '#std/host-port.ts'
 import { limitTlsWrites } from '#io/mux/tls-write-limit.ts'
 import { MemoryAdmission } from './exchange/memory-admission.ts'
+import type { ForwardingPolicy } from '../ingress/access/forwarding-policy.ts'
 import type { HostConfinement } from '../ingress/hosts/host-confinement.ts'
 import type { ListenerSelectors } from '../ingress/balancing/listener-selectors.ts'
 import { ClientConnections } from '../ingress/edge/client-connections.ts'
@@ -70,6 +71,8 @@ export interface ProxyPortOptions extends UploadMemoryLimits {
   readonly upstreamPort: Pick<UpstreamPort, 'takeOver' | 'serve'>
   readonly selectors: ListenerSelectors
   readonly hostConfinement: HostConfinement
+  readonly forwarding: ForwardingPolicy
+  readonly onTcpPortsChanged: () => void
   readonly resumption: AttemptsDeps['resumption']
   readonly tracer: AttemptsDeps['tracer']
   readonly retryBudget: RetryLimit
@@ -139,17 +142,15 @@ export class ProxyPort {
       onLimitExceeded: (limit) => exceededLimits.record(`proxy.http.${limit}`),
     })
     this.pins = new PinnedConnections(connections.http1, upstreams, config.connectionAuth)
-    this.routes = new RequestRoutes(
-      {
-        scheme: security ? 'https' : 'http',
-        proxies,
-        resumption: options.resumption,
-        pins: this.pins,
-        selectors: options.selectors,
-        hostConfinement: options.hostConfinement,
-      },
-      config,
-    )
+    this.routes = new RequestRoutes({
+      scheme: security ? 'https' : 'http',
+      proxies,
+      resumption: options.resumption,
+      pins: this.pins,
+      selectors: options.selectors,
+      hostConfinement: options.hostConfinement,
+      forwarding: options.forwarding,
+    })
     this.dispatcher = this.createDispatcher(refusedRequests)
     this.server = this.createServer()
     const getHeaderTimeoutMs = (): number => this.config.http.readHeaderTimeoutMs
@@ -184,7 +185,7 @@ export class ProxyPort {
           next,
         ),
       dispatch: (...connectionArgs) => this.dispatcher.handleTcpPort(...connectionArgs),
-      onChanged: () => options.openConnections.invalidate(),
+      onChanged: options.onTcpPortsChanged,
     })
   }
 
@@ -208,7 +209,6 @@ export class ProxyPort {
     this.config = config
     this.edgeSettings = this.buildEdgeSettings()
     this.proxies.configure(config)
-    this.routes.configure(config)
     this.proxyProtocol?.configure(config.trustedProxies)
     this.pins.configure(config.connectionAuth)
     this.options.telemetry.configure(config.accessLog)

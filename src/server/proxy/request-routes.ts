@@ -26,12 +26,10 @@ import {
   type TrustedProxies,
 } from '../ingress/access/client-address.ts'
 import type { PinnedConnections } from './pinned-connections.ts'
-import type { ProxyConfig } from './settings.ts'
+import type { ForwardingPolicy } from '../ingress/access/forwarding-policy.ts'
 import type { Resumption } from './routing/resumption.ts'
 
 type AllowedDecision = Extract<AccessDecision, { readonly check: unknown }>
-
-type RouteSettings = Pick<ProxyConfig, 'forwarded' | 'confineHost'>
 
 export interface RequestRoutesOptions {
   /**
@@ -43,37 +41,31 @@ export interface RequestRoutesOptions {
   readonly pins: PinnedConnections
   readonly selectors: ListenerSelectors
   readonly hostConfinement: HostConfinement
+  readonly forwarding: ForwardingPolicy
 }
 
 /** Identifies a request's client and builds its route: the destination and the head to forward. */
 export class RequestRoutes {
   private readonly options: RequestRoutesOptions
-  private settings: RouteSettings
 
-  constructor(options: RequestRoutesOptions, settings: RouteSettings) {
+  constructor(options: RequestRoutesOptions) {
     this.options = options
-    this.settings = settings
-  }
-
-  configure(settings: RouteSettings): void {
-    this.settings = settings
   }
 
   resolveClient(socket: Socket, headers: Readonly<RawHeaders>): Client {
-    const { scheme, proxies } = this.options
+    const { scheme, proxies, forwarding } = this.options
     const { address, isProxy, mayBeProxy, clientIp, isAddressUnverified } = proxies.resolveClient(
       socket,
       headers,
     )
     const isSecure = clientUsesTls(isProxy, headers, scheme)
-    const { forwarded: forwardedPolicy } = this.settings
     return {
       socket,
       address,
       scheme,
       isProxy,
       mayBeProxy,
-      forwardedPolicy,
+      forwardedPolicy: forwarding.forwarded,
       clientIp,
       isAddressUnverified,
       isSecure,
@@ -82,7 +74,7 @@ export class RequestRoutes {
 
   /** Builds the route for an admitted request. `upgrade` is the protocol it requests, if any. */
   build(client: Client, decision: AllowedDecision, upgrade: string | undefined): Route {
-    const { pins, selectors, hostConfinement } = this.options
+    const { pins, selectors, hostConfinement, forwarding } = this.options
     const { request, routeKey, check, bandwidthLimiter } = decision
     const { policy, mount } = check
     const extraHeaders = check.authResults.find(
@@ -99,8 +91,7 @@ export class RequestRoutes {
         : request
     const mayPin = upgrade === undefined && protocol !== 'HTTP/2.0'
     let responseHook = buildResponseHook(decision, selector)
-    const host =
-      this.settings.confineHost && !isTcp ? hostConfinement.selectHost(check) : request.host
+    const host = isTcp ? request.host : hostConfinement.selectHost(check, forwarding.hosts)
     if (host !== request.host) {
       forwardedRequest = withHost(forwardedRequest, host)
       responseHook = appendHook(responseHook, (received) =>
@@ -126,7 +117,7 @@ export class RequestRoutes {
       kind: isTcp ? 'connection' : 'request',
       hasLateTrailers: protocol === 'HTTP/2.0' && upgrade === undefined,
       proxyHeader: isTcp ? buildProxyHeader(socket, client.clientIp) : undefined,
-      forwardedPolicy: this.settings.forwarded,
+      forwardedPolicy: forwarding.forwarded,
       resumeOffer: isTcp || upgrade !== undefined ? this.buildOffer(client, decision) : undefined,
       triedNodes: new Set(),
       healthyOnly: false,

@@ -1,3 +1,4 @@
+import { withComputedDefault } from '#io/config/schema/field.ts'
 import { NODE_TIMEOUT_MS } from '#core/http1/response-timeout.ts'
 import { withFileVariant } from '#io/config/schema/file-fields.ts'
 import { bytes, duration, flag, integer } from '#io/config/schema/number-fields.ts'
@@ -102,24 +103,31 @@ export const proxySection = section(
         'it is treated as a malformed request. On the admin port the header is optional, so ' +
         'that load balancer health checks work.',
     }),
-    forwarded: choice(['replace', 'append', 'trust', 'strict'], {
-      reload: true,
-      help:
-        'What to do with client identity headers (X-Forwarded-* and similar) sent by clients ' +
-        "that are not in trusted_proxies. replace: discard the client's values. append: keep " +
-        'only X-Forwarded-For and append the client IP to it, as the Go implementation of ' +
-        'Piko does. trust: pass all of them to the service, as for a trusted proxy. strict ' +
-        '(recommended): discard them even from trusted proxies, which then only report the ' +
-        'client IP and the scheme, and refuse raw TCP connections to HTTP listeners.',
-    }),
-    confineHost: flag({
-      ifEmpty: 'deliberate',
-      reload: true,
-      help:
-        'Whether to stop clients from choosing the virtual host behind an endpoint ' +
-        '(recommended). A Host that does not belong to the endpoint is replaced by the ' +
-        "endpoint's public host, or else by its ID. Requires proxy.forwarded: strict.",
-    }),
+    forwarded: withComputedDefault(
+      choice(['replace', 'append', 'trust', 'strict'], {
+        reload: true,
+        help:
+          'What to do with client identity headers (X-Forwarded-* and similar) sent by clients ' +
+          "that are not in trusted_proxies. replace: discard the client's values. append: keep " +
+          'only X-Forwarded-For and append the client IP to it, as the Go implementation of ' +
+          'Piko does. trust: pass all of them to the service, as for a trusted proxy. strict: ' +
+          'discard them even from trusted proxies, which then only report the client IP and ' +
+          'the scheme, and refuse raw TCP connections to HTTP listeners. The default is strict ' +
+          'with proxy.auth, an access rule or confine_host, and otherwise replace.',
+      }),
+    ),
+    confineHost: withComputedDefault(
+      flag({
+        ifEmpty: 'deliberate',
+        reload: true,
+        help:
+          'Whether to stop clients from choosing the virtual host behind an endpoint. A Host ' +
+          "that does not belong to the endpoint is replaced by the endpoint's public host, or " +
+          'else by its ID. Requires proxy.forwarded: strict. By default, hosts are confined in ' +
+          'strict mode if the node has proxy.auth or an access rule; without public_url, that ' +
+          'default keeps a Host whose first label is the endpoint.',
+      }),
+    ),
     hosts: hostRules,
     tcpPorts: tcpPortsSetting,
     tcpPortRange: tcpPortRangeSetting,
@@ -322,7 +330,7 @@ export const proxySection = section(
     *check(settings) {
       const { auth, access, hosts, links, linkEmbedOrigins, tls } = settings
       const { confineHost, forwarded, proxyProtocol, trustedProxies } = settings
-      if (confineHost && forwarded !== 'strict') {
+      if (confineHost === true && (forwarded ?? 'strict') !== 'strict') {
         yield {
           at: 'confineHost',
           text:

@@ -54,7 +54,7 @@ function rulesByEndpoint(forwardUrl: string): Record<string, readonly object[]> 
     login: [{ allow: ['login', 'token'], claims: { groups: ['ops'] } }],
     basic: [{ allow: ['basic'], users_file: settingsFile(HTPASSWD.bob) }],
     forward: [{ allow: ['forward'], forward_url: forwardUrl }],
-    oauth: [{ allow: ['oauth'], scopes: ['call'] }],
+    oauth: [{ allow: ['oauth'], scopes: ['call'], claims: { sub: ['alice'] } }],
     office: [{ allow: ['token'], networks: ['10.0.0.0/8'] }],
     shadowed: [{ allow: ['public'] }, { path: '/open', allow: [] }],
   }

@@ -10,10 +10,13 @@ import { startAgentOf } from '../piko/piko.ts'
 export const CLUSTER_SECRET = 'a secret of the cluster with 32 bytes or more'
 export const CLIENT_SECRET = 'the-secret_of: the client+/%'
 
+/** The claims that admit every user of the provider. `startNode` fills in its issuer. */
+export const ANY_USER = { iss: ['<issuer>'] }
+
 const RULES = [
   { endpoint: 'grafana', path: '/open', allow: ['public'] },
   { endpoint: 'grafana', allow: ['login'], claims: { groups: ['ops'] } },
-  { endpoint: 'wiki', allow: ['login'] },
+  { endpoint: 'wiki', allow: ['login'], claims: ANY_USER },
 ]
 
 export interface NodeOptions {
@@ -81,7 +84,8 @@ export class LoginFixture {
     const { access = RULES, login, cluster, admin = {}, flags = [] } = options
     const proxy = { public_url: this.url('*'), login: { ...this.client, ...login }, access }
     Object.assign(proxy, options.proxy)
-    const yaml = JSON.stringify({ cluster: { secret: CLUSTER_SECRET, ...cluster }, proxy, admin })
+    const settings = { cluster: { secret: CLUSTER_SECRET, ...cluster }, proxy, admin }
+    const yaml = JSON.stringify(settings).replaceAll(ANY_USER.iss[0], this.provider.issuer)
     this.started += 1
     const node = await startMember(`n${this.started}`, flags, yaml)
     const endpointIds = ['grafana', 'wiki', 'www']

@@ -16,7 +16,7 @@ import { loadConfig } from '#io/config/read/load-config.ts'
 import type { StopOptions } from '#io/net/loop/serving-drain.ts'
 import { serverConfig } from '#server/settings.ts'
 import { Server } from '#server/server.ts'
-import type { ServerAddresses } from '#server/server.ts'
+import type { ServerAddresses, ServerOptions } from '#server/server.ts'
 import { WorkerPool } from '#server/node/workers/worker-pool.ts'
 import type { AgentConfig } from '#agent/settings.ts'
 import type { HostPort } from '#std/host-port.ts'
@@ -78,6 +78,9 @@ const AT_ONCE = ['--shutdown.delay', '0']
 const UPSTREAM_PORTS = new WeakSet<HostPort>()
 const DIAL_OUTCOMES = ['connected', 'disconnected', 'refused by the server; giving up']
 
+/** Like `piko server --dev`, most test nodes accept records that they cannot store. */
+const DEV = { dev: { hasOtherTarget: false } }
+
 /** Starts a node, which is shut down after the test. `yaml` is its configuration file. */
 export async function startServer(
   flags: readonly string[] = [],
@@ -87,16 +90,26 @@ export async function startServer(
   return { addresses: await started, ...node }
 }
 
+/** Like `startServer`, but the node treats missing storage as `piko server` does without --dev. */
+export async function startProductionServer(
+  flags: readonly string[] = [],
+  yaml = '',
+): Promise<RunningServer> {
+  const { started, ...node } = beginServer(flags, yaml, WORKERS, {})
+  return { addresses: await started, ...node }
+}
+
 /** Starts a node without waiting until it is ready. */
 export function beginServer(
   flags: readonly string[],
   yaml = '',
   workers = WORKERS,
+  options: ServerOptions = DEV,
 ): StartingServer {
   const log = new LogWatch()
   const argv = lastWins([...SERVER_FLAGS, ...GRACE, ...AT_ONCE, ...flags])
   const config = loadConfig(serverConfig, { argv, file: settingsFile(yaml) })
-  const server = new Server(config, log, { pool: testWorkers(log, workers) })
+  const server = new Server(config, log, { ...options, pool: testWorkers(log, workers) })
   const stop = once(async (options) => server.shutdown(options))
   // Also for a node that fails to start: it may have opened some of its ports.
   cleanUp(async () => stop())

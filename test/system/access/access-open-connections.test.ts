@@ -190,12 +190,12 @@ function rowsOf(fixture) {
   const leaving = sessionAt('logout', issuer)
   const login = (id, session = () => ({})) => ({
     kinds: OF_HTTP,
-    before: rule({ allow: ['login'] }),
+    before: rule({ allow: ['login'], claims: { groups: ['ops'] } }),
     credentials: () => sessionAt(id, issuer, session()),
   })
   const oauth = (id) => ({
     kinds: OF_HTTP,
-    before: rule({ allow: ['oauth'] }),
+    before: rule({ allow: ['oauth'], claims: { sub: ['ann'] } }),
     credentials: async () => {
       const claims = { iss: issuer, sub: 'ann', aud: `https://${id}.piko.test`, scope: 'read' }
       return bearer({ ...claims, exp: secondsFromNow(600) }, providerKey, 'a')
@@ -229,7 +229,7 @@ function rowsOf(fixture) {
     nobody: { change: rule({ allow: [] }) },
     far: { change: rule({ allow: ['public'], networks: ['10.0.0.0/8'] }) },
     claims: { change: rule({ allow: ['token'], claims: { groups: ['sales'] } }) },
-    method: { change: rule({ allow: ['login'] }) },
+    method: { change: rule({ allow: ['login'], claims: { groups: ['ops'] } }) },
     unruled: {
       kinds: WITH_TOKEN,
       before: rule({ allow: ['public'] }),
@@ -251,7 +251,7 @@ function rowsOf(fixture) {
       ...link('link-jti.piko.test', () => ({ jti: 'one' })),
       change: async () => call('revokeTokens', {}, { jti: 'one' }),
     },
-    'link-rule': { ...link('link-rule.piko.test'), change: rule({ allow: ['login'] }) },
+    'link-rule': { ...link('link-rule.piko.test'), change: rule({ allow: ['login'], claims: { groups: ['ops'] } }) },
     'link-tenant': { ...link('link-tenant.acme.test', undefined, tenantKey), domain: 'acme.test' },
     lifetime: login('lifetime', () => ({ issuedAtMs: Date.now() - LIFETIME_MS + 2_000 })),
     logout: {
@@ -261,7 +261,7 @@ function rowsOf(fixture) {
     },
     user: { ...login('user'), change: revoke('user of user') },
     group: { ...login('group'), change: rule({ allow: ['login'], claims: { groups: ['sales'] } }) },
-    scope: { ...oauth('scope'), change: rule({ allow: ['oauth'], scopes: ['write'] }) },
+    scope: { ...oauth('scope'), change: rule({ allow: ['oauth'], claims: { sub: ['ann'] }, scopes: ['write'] }) },
     'restored-block': restored(block, async (id) => call('unblockEndpoint', { id })),
     'restored-rule': restored(rule({ allow: [] }), rule({ allow: ['token'] })),
     // The backup has the tenant with an earlier key.
@@ -299,7 +299,7 @@ function rowsOf(fixture) {
       change: rule({ allow: ['token', 'login'], claims: { groups: ['ops'] } }),
     },
     guest: { ...link('guest.piko.test'), change: rule({ allow: ['token'] }) },
-    reader: { ...oauth('reader'), change: rule({ allow: ['oauth'], scopes: ['read'] }) },
+    reader: { ...oauth('reader'), change: rule({ allow: ['oauth'], claims: { sub: ['ann'] }, scopes: ['read'] }) },
     password: {
       kinds: OF_HTTP,
       before: rule({ allow: ['basic'], users_file: usersFile }),
@@ -365,7 +365,7 @@ async function startSingle(login = {}, access = []) {
 
 test('the login idle timeout closes an idle WebSocket, but not an active one', async () => {
   const { node, at } = await startSingle({ idle_timeout: '3s' }, [
-    { endpoint: 'app', allow: ['login'] },
+    { endpoint: 'app', allow: ['login'], claims: { groups: ['ops'] } },
   ])
   const open = async (subject) =>
     openOne('websocket', {

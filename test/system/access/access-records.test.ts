@@ -41,7 +41,9 @@ test('an invalid or shadowed access rule is rejected with the reason', async () 
   const api = await apiWith({ access: [{ endpoint: 'db-*', allow: [] }] })
   for (const [rule, status, error] of [
     [{ allow: ['token'] }, 400, 'token needs keys in proxy.auth'],
-    [{ allow: ['login'] }, 400, 'login needs proxy.login'],
+    [{ allow: ['login'] }, 400, 'must also set "claims"'],
+    [{ allow: ['oauth'], scopes: ['a'] }, 400, 'must also set "claims"'],
+    [{ allow: ['login'], claims: { sub: ['a'] } }, 400, 'login needs proxy.login'],
     [{ allow: ['basic'] }, 400, 'basic needs users_file'],
     [{ path: '/a/../b' }, 400, 'path must be plain'],
     [{ networks: ['10.0.0.0/33'] }, 400, 'networks'],

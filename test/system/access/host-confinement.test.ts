@@ -107,5 +107,66 @@ test('without a public URL the host is the ID, and redirects and WebDAV still wo
 })
 
 test('confine_host is refused without strict mode', async () => {
-  await expect(startServer(['--proxy.confine-host=true'])).rejects.toThrow('forwarded: strict')
+  await expect(startServer(['--proxy.confine-host', '--proxy.forwarded=append'])).rejects.toThrow('forwarded: strict')
+})
+
+const RULE = { endpoint: 'other', allow: [] }
+const FORGED = { 'x-forwarded-user': 'admin' }
+
+test.each([
+  ['no access control', {}, 'billing.test', 'admin'],
+  ['a rule', { access: [RULE] }, 'www', undefined],
+  ['a rule and confine_host off', { access: [RULE], confine_host: false }, 'billing.test', undefined],
+  ['a rule and another mode', { access: [RULE], forwarded: 'replace' }, 'billing.test', 'admin'],
+  ['only confine_host', { confine_host: true }, 'www', undefined],
+  ['proxy.auth', { auth: upstream.auth }, 'www', undefined],
+])('the defaults for hosts and identity headers with %s', async (_, proxy, host, user) => {
+  const { expose, call } = await startEcho({ proxy: { ...proxy, trusted_proxies: ['127.0.0.1'] } })
+  await expose(['www'])
+  const headers = { ...FORGED, authorization: `Bearer ${await signToken(key, {})}` }
+  const received = await call('billing.test', 'www', headers)
+  expect([received.host, received['x-forwarded-user']]).toEqual([host, user])
+})
+
+test('by default, a node without a public URL keeps a host that starts with the endpoint', async () => {
+  const proxy = { access: [RULE], hosts: [{ host: 'www.taken.test', endpoint: 'wiki' }] }
+  const { node, expose, call } = await startEcho({ proxy })
+  await expose(['www'])
+  for (const [url, expected] of [
+    ['www.localhost:8000', 'www.localhost:8000'],
+    ['WWW.example.com.', 'www.example.com'],
+    ['wiki.example.com', 'www'],
+    ['www.taken.test', 'www'],
+    ['www.a,wiki.test', 'www'],
+  ])
+    expect([url, (await call(url, 'www')).host]).toEqual([url, expected])
+  await reload(node, { proxy: { ...proxy, confine_host: true } })
+  expect(await call('www.localhost:8000')).toMatchObject({ host: 'www' })
+})
+
+test('by default, a node with a public URL keeps only its own hosts', async () => {
+  const { expose, call } = await startEcho({
+    proxy: { access: [RULE], public_url: PUBLIC.public_url },
+  })
+  await expose(['www'])
+  expect(await call('www.elsewhere.test')).toMatchObject({ host: 'www.piko.test' })
+})
+
+test('the command or reload that adds the first rule says what else changes', async () => {
+  const { node, expose, call } = await startEcho({})
+  await expose(['www'])
+  const api = new ApiClient(node)
+  const put = async (name) =>
+    api.get('putAccessRule', { params: { name }, body: { ...RULE, endpoint: name } })
+  const { warnings: notices } = await put('a')
+  expect(notices).toEqual([
+    expect.stringContaining('proxy.forwarded defaults to strict'),
+    expect.stringContaining('proxy.confine_host: false'),
+  ])
+  expect((await put('b')).warnings).toBeUndefined()
+  expect(await call('billing.test', 'www')).toMatchObject({ host: 'www' })
+
+  const other = await startServer()
+  await reload(other, { proxy: { access: [RULE] } })
+  await other.log.logged(notices[0])
 })

@@ -2,14 +2,14 @@ import { expect, test } from 'vitest'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { metricOf } from '../../support/piko/cluster.ts'
 import { ENTRA, type ProviderQuirks, FakeProvider } from '../../support/auth/fake-provider.ts'
-import { LoginFixture, Visitor } from '../../support/auth/login-fixture.ts'
+import { ANY_USER, LoginFixture, Visitor } from '../../support/auth/login-fixture.ts'
 
 /** How Piko finds a provider, and what it makes of one that is unusual or wrong. */
 
 const ACCESS = [
-  { endpoint: 'wiki', allow: ['login'] },
+  { endpoint: 'wiki', allow: ['login'], claims: ANY_USER },
   { endpoint: 'grafana', allow: ['login'], claims: { groups: ['ops'] } },
-  { endpoint: 'www', allow: ['oauth'], audiences: ['api'] },
+  { endpoint: 'www', allow: ['oauth'], audiences: ['api'], claims: ANY_USER },
 ]
 
 async function start(quirks: ProviderQuirks = { path: '/realm' }) {

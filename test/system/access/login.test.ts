@@ -6,6 +6,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { WebSocket } from 'ws'
 import { loadConfig } from '#io/config/read/load-config.ts'
 import { serverConfig } from '#server/settings.ts'
+import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { TestCa } from '../../support/tls/certificates.ts'
 import { adminPage, metricOf } from '../../support/piko/cluster.ts'
@@ -383,4 +384,27 @@ test.each([
   [`${ADMIN} --admin.login.url=https://example.com`, 'missing "read" or "write"'],
 ])('login: the flags %s are rejected with "%s"', (flags, text) => {
   expect(() => loadConfig(serverConfig, { argv: flags.split(' ') })).toThrow(text)
+})
+
+test('a stored login rule without claims is kept, and denies everyone until it gets some', async () => {
+  const fixture = await LoginFixture.start()
+  const node = await fixture.startNode({ access: [] })
+  const api = new ApiClient(node)
+  const params = { name: 'wiki' }
+  await api.get('putAccessRule', { params, body: { endpoint: 'wiki', allow: [] } })
+  const { records } = await api.get('exportRecords', { body: {} })
+  const settings = { allow: ['login'], rate: '9/s' }
+  records[0].value.settings = settings
+  await api.get('importRecords', { body: { records, overwrite: true } })
+
+  expect((await new Visitor(fixture).request(fixture.url('wiki'))).status).toBe(403)
+  expect((await api.get('listProblems')).problems).toMatchObject([{ code: 'invalid-rule' }])
+  const { stdout } = await runPiko(`rule list ${atNode(node)}`)
+  expect(stdout).toMatch(/must also set "claims".*piko rule update wiki/)
+
+  const claims = `--claims=iss: ${fixture.provider.issuer}`
+  const update = await runPiko(['rule', 'update', 'wiki', claims, atNode(node)])
+  expect(update).toMatchObject({ code: 0 })
+  expect((await api.get('listAccessRules')).rules).toMatchObject([settings])
+  expect((await new Visitor(fixture).logIn(fixture.url('wiki'), 'bob')).text).toContain('Hello bob')
 })

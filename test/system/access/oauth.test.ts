@@ -34,7 +34,7 @@ import {
 const HOST = 'tools.piko.test'
 const MCP = `https://${HOST}/mcp`
 const METADATA = '/.well-known/oauth-protected-resource'
-const RULE = { endpoint: 'tools', allow: ['oauth'], scopes: ['call'] }
+const RULE = { endpoint: 'tools', allow: ['oauth'], scopes: ['call'], claims: { iss: '<issuer>' } }
 const key = makeSigningKey('RS256')
 
 /** A provider as MCP clients need it: they register themselves, and name a `resource`. */
@@ -54,7 +54,7 @@ async function startProvider(): Promise<OpenIdProvider> {
 
 function settingsOf({ issuer }: OpenIdProvider, access: object[], more = {}): string {
   const proxy = { public_url: 'https://*.piko.test', login: { issuer }, access, ...more }
-  return JSON.stringify({ proxy })
+  return JSON.stringify({ proxy }).replaceAll('<issuer>', proxy.login.issuer)
 }
 
 /** A node with these rules, before a service that notes the fields of what reaches it. */
@@ -409,7 +409,8 @@ test("while the IdP's keys are unavailable, its tokens get 503 and other tokens 
   const { status, headers, body } = await ask(node, '/mcp', token)
   expect([status, headers['retry-after']]).toEqual([503, '5'])
   expect(String(body)).toContain('the keys of the login provider are unavailable')
-  expect((await ask(node, '/mcp', await signToken(own))).status).toBe(200)
+  const ownToken = await signToken(own, { iss: provider.issuer })
+  expect((await ask(node, '/mcp', ownToken)).status).toBe(200)
   expect((await ask(node, `${METADATA}/mcp`)).status).toBe(200)
   provider.isDown = false
   await expect.poll(async () => (await ask(node, '/mcp', token)).status).toBe(200)

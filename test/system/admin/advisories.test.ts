@@ -4,6 +4,7 @@ import { formatHostPort } from '#std/host-port.ts'
 import { ApiClient } from '../../support/admin/api-client.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 import { metricOf, startMember, startNodeProcess } from '../../support/piko/cluster.ts'
+import { startProductionServer } from '../../support/piko/piko.ts'
 import { runPiko } from '../../support/piko/run-piko.ts'
 import { startServing } from '../../support/piko/sdk.ts'
 import { makeStateDir } from '../../support/piko/state-directory.ts'
@@ -58,14 +59,12 @@ test('tenants that share a key are reported, and the remedy isolates them', asyn
 })
 
 test('restrictions that exist only in memory are reported until a node can store them', async () => {
-  const node = await startMember('n1', [SECRET])
+  const node = await startProductionServer([SECRET, '--cluster.node-id=n1'])
   expect(await listProblems(node)).toEqual([])
   for (const command of ['token revoke --sub a', 'endpoint block a --for 1h'])
-    expect(await runPiko(`${command} ${at(node)}`)).toMatchObject({ code: 0 })
-  const rule = { params: { name: 'a' }, body: { endpoint: 'a', allow: [] } }
-  await new ApiClient(node).get('putAccessRule', rule)
+    expect(await runPiko(`${command} ${at(node)}`)).toMatchObject({ code: 1 })
   expect(await listProblems(node)).toMatchObject([
-    { text: expect.stringContaining('(access rules: 1, blocks: 1, revocations: 1)') },
+    { text: expect.stringContaining('(blocks: 1, revocations: 1)') },
   ])
   await expectAdvisory(node, 'memory-only')
 

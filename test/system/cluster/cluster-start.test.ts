@@ -144,18 +144,18 @@ test('after the join timeout a node starts anyway, and reports itself as unsynce
 })
 
 const WRITES = ['token revoke --sub lost', 'tenant create acme']
-const NOT_JOINED = 'piko: warning: this node has not joined its cluster'
+const NOT_JOINED = 'in effect only on this node, which has not joined its cluster'
 
-test.each(WRITES)('%s warns on a node that is still waiting for its peers', async (command) => {
+test.each(WRITES)('%s fails on a node that is still waiting for its peers', async (command) => {
   const [own, admin] = await Promise.all([freeAddress(), freeAddress()])
   const flags = flagsOf(own, [own, await silentAddress()])
   const { log } = beginServer([...flags, `--admin.bind-addr=${formatHostPort(admin)}`])
   await log.logged('waiting for the nodes to join')
   const { code, stderr } = await runPiko(`${command} ${atNode({ addresses: { admin } })}`)
-  expect([code, stderr]).toEqual([0, expect.stringContaining(NOT_JOINED)])
+  expect([code, stderr]).toEqual([1, expect.stringContaining(NOT_JOINED)])
 })
 
-test('a write warns on a node that started without its peers, until it stops looking for them', async () => {
+test('a write fails on a node that started without its peers, until it stops looking for them', async () => {
   const [own, silent] = [await freeAddress(), await silentAddress()]
   const node = await startMember('n1', flagsOf(own, [own, silent], '100ms'))
   const revoke = async () => (await runPiko(`${WRITES[0]} ${atNode(node)}`)).stderr
@@ -165,7 +165,18 @@ test('a write warns on a node that started without its peers, until it stops loo
   expect(await revoke()).not.toContain(NOT_JOINED)
 })
 
-test('a write does not warn on a single node, at a first start or in a ready cluster', async () => {
+test('a revocation applies but gets a 503 on a node whose only join address is wrong', async () => {
+  const join = `--cluster.join=${formatHostPort(await freeAddress())}`
+  const node = await startMember('n1', [...SHARED, join, '--cluster.abort-if-join-fails=false'])
+  const api = new ApiClient(node)
+  expect(await api.call('revokeTokens', { body: { sub: 'lost' } })).toMatchObject({
+    status: 503,
+    body: { code: 'not-joined' },
+  })
+  expect(JSON.stringify(await api.get('listRevocations'))).toContain('"lost"')
+})
+
+test('a write succeeds on a single node, at a first start or in a ready cluster', async () => {
   const list = await Promise.all([1, 2].map(freeAddress))
   const starts = [SHARED, flagsOf(list[0], list), flagsOf(list[1], list)]
   for (const [i, flags] of starts.entries()) {

@@ -9,7 +9,7 @@ import { startCluster, startNodeProcess } from '../../support/piko/cluster.ts'
 import { send } from '../../support/http/http-client.ts'
 import { HttpService } from '../../support/http/http-service.ts'
 import { sendHttp2, connectHttp2 } from '../../support/http2/http2-client.ts'
-import { LoginFixture, Visitor } from '../../support/auth/login-fixture.ts'
+import { ANY_USER, LoginFixture, Visitor } from '../../support/auth/login-fixture.ts'
 import { reload, settingsFile, startAgentOf, startServer } from '../../support/piko/piko.ts'
 
 /** Several endpoints under one host: `path` in `proxy.hosts`. And the path in an agent's `addr`. */
@@ -158,7 +158,7 @@ test('TLS passthrough is disabled for a host with path routes', async () => {
 })
 
 const APP = 'app.piko.localhost'
-const LOGINS = ['wiki', 'grafana'].map((endpoint) => ({ endpoint, allow: ['login'] }))
+const LOGINS = ['wiki', 'grafana'].map((endpoint) => ({ endpoint, allow: ['login'], claims: ANY_USER }))
 const pathsWith = (www: object) => ({
   hosts: [
     { host: APP, endpoint: 'wiki' },

@@ -124,7 +124,25 @@ export interface Field<Value> extends FieldKind<Value> {
   readonly node: 'field'
   readonly options: FieldOptions
   readonly initial: Value
+  /** See `withComputedDefault`. */
+  readonly hasComputedDefault?: true
   isEmpty(value: Value): boolean
+}
+
+/**
+ * Makes a field undefined while it is unset, because its default depends on other state. Its help
+ * must describe that default. A printed configuration omits the unset field, so that loading the
+ * output does not fix the value.
+ */
+export function withComputedDefault<Value>(field: Field<Value>): Field<Value | undefined> {
+  return {
+    ...field,
+    hasComputedDefault: true,
+    empty: undefined,
+    initial: undefined,
+    isEmpty: (value) => value === undefined,
+    format: (value) => (value === undefined ? '' : field.format(value)),
+  }
 }
 
 export function defineField<Value>(

@@ -58,6 +58,9 @@ const RECORD_ERRORS: Record<RecordErrorCode, [ApiErrorCode, (text: string) => st
       'the change is in effect, but no node has saved it to disk, so a restart could lose ' +
       "it; the node keeps retrying, and its log has the disk's error",
   ],
+  'needs-storage': ['not-configured', (text) => text],
+  'memory-only': ['not-saved', (text) => text],
+  'not-joined': ['not-joined', (text) => text],
   'not-confirmed': ['not-confirmed', (text) => `the change may or may not be in effect: ${text}`],
   'wrong-clock': ['clock-skew', (text) => `the node's clock is wrong: ${text}`],
   minority: ['no-quorum', (text) => `the change needs a quorum of nodes and was not made: ${text}`],

@@ -12,13 +12,14 @@ import { peerAddress } from '#io/net/socket/peer-address.ts'
 import { describeError } from '#std/errors.ts'
 import { tryParseJson } from '#std/shape.ts'
 import type { EventBus } from '../../base/events/event-bus.ts'
-import type { WriteTracker } from '../../state/records/store/write-tracker.ts'
+import type { RecordStore } from '../../state/records/record-store.ts'
 import { API_PREFIX, ApiRoutes, type RouteMatch } from './api-routes.ts'
 import { toAuditChanges } from './audit-changes.ts'
 import { audit } from './audit.ts'
 import { EVENT_STREAM_HEADERS, EventStream } from './event-stream.ts'
-import { ApiError } from './api-error.ts'
+import { ApiError, toApiError } from './api-error.ts'
 import type { ApiRequest, BoundOperation, DescribedOperation, Scope } from './operation.ts'
+import { withWarning } from './property-schemas.ts'
 import { buildObjectSchema, type JsonSchema, type PropertySchemas } from './schema.ts'
 import { TenantTokenLimits } from './tenant-token-limits.ts'
 import { validateValue } from './validate-value.ts'
@@ -30,7 +31,9 @@ export interface ApiOptions {
   readonly tenants: TenantLookup
   readonly logger: Logger
   readonly events: EventBus
-  readonly writeTracker: WriteTracker
+  readonly records: Pick<RecordStore, 'writeTracker' | 'findUnconfirmed'>
+  /** Describes the restrictions that follow from others. A write reports those that it adds. */
+  readonly listImpliedRestrictions: () => readonly string[]
 }
 
 /**
@@ -43,6 +46,9 @@ const BODY_BYTES_MAX = 512 * 1024
  * overflow the call stack.
  */
 const BODY_DEPTH_MAX = 100
+
+/** The maximum number of implied restrictions that one response reports. */
+const RESTRICTIONS_MAX = 10
 
 /** An authenticated API request. */
 export interface AuthenticatedRequest {
@@ -96,15 +102,26 @@ export class Api {
     // Read the address first, because the client may disconnect during the write.
     const clientIp = peerAddress(request.socket)
     let input: ApiRequest | undefined
-    const { result, writes } = await this.options.writeTracker.collect(async () =>
+    const { records, listImpliedRestrictions } = this.options
+    const knownRestrictions = new Set(listImpliedRestrictions())
+    const { result: outcome, writes } = await records.writeTracker.collect(async () =>
       this.execute(match, authenticatedRequest, (apiRequest) => (input = apiRequest)),
     )
+    // Checked afterwards, so that an operation with several writes applies all of them.
+    const unconfirmed = outcome instanceof ApiError ? undefined : records.findUnconfirmed(writes)
+    const result = unconfirmed === undefined ? outcome : toApiError(unconfirmed)
     const error = result instanceof ApiError ? result : undefined
     audit(this.options, { ...match, identity, clientIp, input, error, writes })
-    if (!('document' in result) || !prefersChanges(request)) return result
+    if (!('document' in result) || writes.length === 0) return result
+    // The restrictions can name other tenants' endpoints.
+    const restrictions = input?.boundTenantId === undefined ? listImpliedRestrictions() : []
+    const document = restrictions
+      .filter((text) => !knownRestrictions.has(text))
+      .slice(0, RESTRICTIONS_MAX)
+      .reduceRight(withWarning, result.document)
     const diff = toAuditChanges(writes)
     const hasChanges = diff.changes.length > 0 || diff.changes_omitted !== undefined
-    return hasChanges ? { document: { ...result.document, ...diff } } : result
+    return { document: hasChanges && prefersChanges(request) ? { ...document, ...diff } : document }
   }
 
   private async execute(

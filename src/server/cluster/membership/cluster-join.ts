@@ -91,6 +91,15 @@ export class ClusterJoin {
     return this.isUnsynced || (this.options.config.join.length > 0 && this.readiness.mustFindPeer)
   }
 
+  /**
+   * Whether the node has the cluster's state, or may be the cluster's first node. A node whose join
+   * list leads only to other addresses is not the first, even if they all refuse connections.
+   */
+  get hasJoined(): boolean {
+    const { mustFindPeer } = this.readiness
+    return this.state === 'done' && !(mustFindPeer && this.remoteAddresses.length > 0)
+  }
+
   /** Whether the node is still fetching the cluster's state. */
   get isSyncing(): boolean {
     return this.state === 'waiting' || this.isUnsynced

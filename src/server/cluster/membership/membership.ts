@@ -147,6 +147,11 @@ export class Membership implements GossipContext {
     return this.components?.join.isUnsynced === true
   }
 
+  /** Whether this node has joined its cluster, is the first node of one, or runs alone. */
+  get hasJoined(): boolean {
+    return this.options.config.join.length === 0 || this.components?.join.hasJoined === true
+  }
+
   /** Whether startup is blocked, because the peers reject this node's cluster secret. */
   get isRejected(): boolean {
     return this.components?.join.isRejected === true

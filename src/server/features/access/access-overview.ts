@@ -141,7 +141,8 @@ export class AccessOverview {
 
   private describeRule(rule: AccessRule): RuleStatusDocument {
     const name = this.context.ruleRecords.getName(rule)
-    const unnamedSource = rule === this.context.node.accessRules.sharingRule ? 'sharing' : 'file'
+    const builtInSource = rule.impliedBy === undefined ? 'sharing' : 'implied'
+    const unnamedSource = this.context.node.accessRules.isBuiltIn(rule) ? builtInSource : 'file'
     return {
       ...toRuleDocument(rule, this.matches.numbers.get(rule) ?? 0, name),
       source: name === undefined ? unnamedSource : 'api',

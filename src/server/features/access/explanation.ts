@@ -115,7 +115,8 @@ export function explain(node: NodeServices, query: ExplainQuery): Explanation | 
     isShared && ruleSelection.reason === 'http-only'
       ? 'sharing.http_only admits HTTP requests only'
       : SELECTION_REASONS[ruleSelection.reason]
-  const why = reason + origin + note
+  const impliedBy = ruleSelection.rules.at(-1)?.impliedBy
+  const why = reason + origin + (impliedBy ? `; it is implied by ${impliedBy}` : '') + note
   const hostPath = pathMatch && (pathMatch.mount.prefix || '/')
   return {
     endpointId,

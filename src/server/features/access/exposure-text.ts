@@ -76,6 +76,7 @@ function describeCause({ node, ruleRecords }: RuleContext, { kind, rule, tcp }: 
   if (tcp?.port.isPublic) return 'the port is public'
   if (tcp?.port.networks.length) return "the port's IP allowlist"
   if (rule === node.accessRules.sharingRule) return 'sharing.enabled'
+  if (rule.impliedBy !== undefined) return rule.impliedBy
   const id = ruleRecords.getId(rule)
   if (id !== -1) return `rule ${typeof id === 'string' ? JSON.stringify(id) : id + 1}`
   return `no rule matches, and proxy.auth ${kind === 'tls' ? 'does not apply' : 'is not set'}`

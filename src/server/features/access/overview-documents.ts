@@ -67,10 +67,11 @@ const MATCH_PROPERTIES = {
 
 const ruleStatusSchema = object('AccessRuleStatus', 'An access rule and what it applies to.', {
   ...RULE_PROPERTIES,
-  source: stringEnum('`sharing` is the rule that `sharing.enabled` adds.', [
+  source: stringEnum('`sharing` is the rule that `sharing.enabled` adds. See also `implied_by`.', [
     'file',
     'api',
     'sharing',
+    'implied',
   ]),
   never_applies: optional(text('Why no request can match the rule.')),
   ...MATCH_PROPERTIES,

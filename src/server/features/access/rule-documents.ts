@@ -66,6 +66,12 @@ export const RULE_PROPERTIES = {
     ),
   ),
   admits: text('A human-readable description of who is allowed.'),
+  implied_by: optional(
+    text(
+      'For a rule that Piko added because the node has no `proxy.auth`: the restriction that ' +
+        'anonymous clients could otherwise get around.',
+    ),
+  ),
   invalid: optional(
     text(
       'The validation error, if this stored rule is invalid. An invalid rule denies all ' +
@@ -93,6 +99,7 @@ export function toRuleDocument(rule: AccessRule, ruleNumber: number, name?: stri
     number: ruleNumber,
     ...(name !== undefined && { name }),
     admits: describeAllowed(rule),
+    ...(rule.impliedBy !== undefined && { implied_by: rule.impliedBy }),
     ...invalidField,
     ...settings,
   }

@@ -40,7 +40,7 @@ test.each([
   [{ path: '' }, ['wiki']],
   [{ rate: '' }, ['wiki']],
   [{ allow: ['token'], claims: {} }, ['wiki']],
-  [{ allow: ['oauth'], scopes: [] }, ['wiki']],
+  [{ allow: ['oauth'], claims: { sub: ['a'] }, scopes: [] }, ['wiki']],
   [{ endpoint: 'wiki, www' }, ['wiki', 'www', 'wiki, www']],
   [{ endpoint: '[w*, "wiki"]' }, ['wiki', 'www', 'wiki, www']],
   [{ endpoint: 'wiki\r\nshop' }, ['wiki', 'shop']],

@@ -127,12 +127,12 @@ export class RuleRecords {
         writtenSets.some((set) => intersectPatterns(set.endpoint, endpoint).length > 0),
       ),
     )
-    const { sharingRule } = this.node.accessRules
+    const { accessRules } = this.node
     const earlier = related.filter(
-      (rule) => rule !== sharingRule && (this.getName(rule) ?? '') < name,
+      (rule) => !accessRules.isBuiltIn(rule) && (this.getName(rule) ?? '') < name,
     )
     const later = related.filter(
-      (rule) => rule === sharingRule || (this.getName(rule) ?? '') > name,
+      (rule) => accessRules.isBuiltIn(rule) || (this.getName(rule) ?? '') > name,
     )
     return { earlier, later, oldRule, newRule }
   }

@@ -38,6 +38,7 @@ interface CaptureRecord {
 
 const CAPTURE = defineRecordKind<CaptureRecord>({
   name: 'capture',
+  isTransient: true,
   auditedFields: ['id', 'untilMs'],
   parse: shapeValidator({ id: 'text', sinceMs: 'integer', untilMs: 'integer' }),
   budget: 10_000,

@@ -27,6 +27,7 @@ import { type NodeServices, defineFeature } from '../feature.ts'
  */
 const WEIGHT_OVERRIDE = defineRecordKind({
   name: 'share',
+  isTransient: true,
   auditedFields: ['weight', 'priority'],
   parse: shapeValidator({ sinceMs: 'integer', weight: 'integer?', priority: 'integer?' }),
   budget: 100_000,

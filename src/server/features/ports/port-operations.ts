@@ -3,6 +3,7 @@ import { isIpOrCidr } from '#io/net/limits/cidr-set.ts'
 import { DAY_MS, parseDuration } from '#std/duration.ts'
 import { isHostLabel } from '#std/host-label.ts'
 import { parseHostPort } from '#std/host-port.ts'
+import { limitsAddresses } from '../../ingress/access/rules/rule-problems.ts'
 import { diagnosePort } from '../../ingress/access/diagnose-port.ts'
 import type { TcpPort } from '../../ingress/access/tcp-port.ts'
 import {
@@ -165,6 +166,8 @@ const openPort = operation({
         cause.message,
         `${JSON.stringify(id)} gets no port: ${cause.error}`,
       )
+    const bypass = findPublicRule(context.node, requestedPort)
+    if (bypass !== undefined) return bypass
     // Use a time that is never ahead of the cluster's time, so that a fast local clock can neither
     // extend the port's lifetime nor shorten a cooldown.
     const nowMs = await records.getTrustedTimeMs()
@@ -234,6 +237,19 @@ export function findCaseMismatch(
   if (variant === undefined) return undefined
   const [wanted, online] = [JSON.stringify(endpointId), JSON.stringify(variant)]
   return `endpoint IDs are case-sensitive: ${wanted} is offline, but ${online} is online`
+}
+
+/** Refuses an allowlist that clients could get around, because a rule makes the endpoint public. */
+function findPublicRule({ accessRules, tenants, config }: NodeServices, port: TcpPort) {
+  if (!limitsAddresses(port.networks) || config.proxy.tls.clientCas !== '') return undefined
+  const [rule] = accessRules.get(tenants.toRouteKey(port.tenantId, port.endpointId))
+  if (rule?.allow.includes('public') !== true || limitsAddresses(rule.networks)) return undefined
+  return new ApiError(
+    'conflict',
+    `anyone can reach ${JSON.stringify(port.endpointId)} through the proxy port, because a rule ` +
+      'makes it public, so the allowlist would not protect it; give the endpoint a rule with the ' +
+      'same --networks (see "piko rule list"), or open the port with --public',
+  )
 }
 
 function validatePortRequest(

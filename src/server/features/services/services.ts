@@ -37,6 +37,7 @@ export const services = defineFeature({
         recordHandler(SERVICE, (key, record) => {
           node.policies.invalidate(asRouteKey(key))
           upstreams.set(asRouteKey(key), record?.value)
+          node.impliedRules.update()
           if (record !== undefined) node.closeRejectedTunnels()
         }),
       ],

@@ -125,7 +125,9 @@ export class TenantDeletions {
   private async describeLeftovers(id: string): Promise<string[]> {
     const { accessRules, records, table, authentication } = this.node
     const validFromMs = nextIssueTimeMs(authentication.revokedTokens.getTenantCutoffMs(id))
-    const rules = accessRules.all.filter(({ tenant }) => tenant !== '' && coversPattern(tenant, id))
+    const rules = accessRules.explicitRules.filter(
+      ({ tenant }) => tenant !== '' && coversPattern(tenant, id),
+    )
     const numberRules = (isInherited: boolean): string[] =>
       rules
         .filter(({ invalid }) => (invalid?.isInherited === true) === isInherited)

@@ -5,10 +5,20 @@ import { getTenantDomains } from '#io/auth/settings.ts'
 import { isHostOrWildcard, normalizeHost } from '#std/host-name.ts'
 import { toRouteKey } from '../../base/tenants/route-key.ts'
 import type { TenantDirectory } from '../../base/tenants/tenant-directory.ts'
-import type { EdgeRequest } from '../edge/edge-request.ts'
+import { type EdgeRequest, endpointFromHost } from '../edge/edge-request.ts'
 import type { HostDirectory } from './host-directory.ts'
 import type { Mount } from './host-paths.ts'
 import type { PublicOrigins } from './public-origins.ts'
+
+/**
+ * Which of its clients' hosts a service receives.
+ *
+ *     any                 every host
+ *     assigned            the endpoint's public hosts and custom domains
+ *     assigned-or-named   also, where `proxy.public_url` assigns none, a host whose first label is
+ *                         the endpoint
+ */
+export type HostPolicy = 'any' | 'assigned' | 'assigned-or-named'
 
 export interface HostConfinementOptions {
   /** `proxy.public_url`, or empty if it is unset. */
@@ -16,6 +26,8 @@ export interface HostConfinementOptions {
   readonly publicOrigins: PublicOrigins
   readonly hosts: HostDirectory
   readonly tenants: Pick<TenantDirectory, 'get'>
+  /** Returns the tenant that owns a host's domain, or an empty string. */
+  readonly findTenantByHost: (host: string) => string
 }
 
 /** A request, and the endpoint that access control admitted it to. */
@@ -25,6 +37,9 @@ interface AuthorizedRequest {
   readonly tenantId: string
   readonly mount: Mount | undefined
 }
+
+/** Excludes characters with which one `Host` value could name a second host, such as `,` or `@`. */
+const PLAIN_HOST_NAME = /^[\w.-]+$/
 
 /**
  * Implements `proxy.confine_host`. A web server selects its site by `Host`, so a client that may
@@ -44,14 +59,30 @@ export class HostConfinement {
    * endpoint's public host, or else its ID. The result is normalized, because some servers take a
    * trailing dot or another port for a different site.
    */
-  selectHost(authorized: AuthorizedRequest): string {
+  selectHost(authorized: AuthorizedRequest, policy: HostPolicy): string {
     const { host, endpointId = '' } = authorized.request
+    if (policy === 'any') return host
     const name = normalizeHost(host)
     if (this.belongsToEndpoint(name, authorized)) return withPort(name, this.selectPort(host))
     const publicName = this.findPublicName(authorized)
-    return publicName !== undefined && this.belongsToEndpoint(publicName, authorized)
+    const hasPublicName = publicName !== undefined && this.belongsToEndpoint(publicName, authorized)
+    const mayBeNamed = policy === 'assigned-or-named' && (this.publicUrl === null || !hasPublicName)
+    if (mayBeNamed && this.namesEndpoint(name, authorized))
+      return withPort(name, this.selectPort(host))
+    return hasPublicName
       ? withPort(publicName, this.publicUrl?.port ?? '')
       : encodeURIComponent(endpointId)
+  }
+
+  /** Whether the host's first label is the endpoint, and the host is assigned to nobody else. */
+  private namesEndpoint(name: string, { request, tenantId }: AuthorizedRequest): boolean {
+    const { hosts, findTenantByHost } = this.options
+    return (
+      endpointFromHost(name) === request.endpointId?.toLowerCase() &&
+      PLAIN_HOST_NAME.test(name) &&
+      hosts.find(name) === undefined &&
+      (findTenantByHost(name) || tenantId) === tenantId
+    )
   }
 
   private belongsToEndpoint(name: string, { routeKey, mount }: AuthorizedRequest): boolean {

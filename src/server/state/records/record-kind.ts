@@ -15,10 +15,12 @@ export interface RecordKind<Value extends object> {
   readonly hasPrivateKeys?: boolean
   /**
    * Whether records of this kind revoke access. Such records can be written even if the node's
-   * clock is badly skewed, unlike other records with an expiry. Use `RecordStore.getClusterTime`
-   * for their timestamps.
+   * clock is badly skewed or no node has storage, unlike other records. Use
+   * `RecordStore.getClusterTime` for their timestamps.
    */
   readonly revokesAccess?: boolean
+  /** Whether records of this kind are not meant to last, so that they need no storage. */
+  readonly isTransient?: boolean
   /** Returns the tenant that owns a record. Deleting the tenant deletes the record too. */
   getTenantId?(key: string, value: Value): string
   /** Returns the tenant that a record is about, if `deleteTenantRecords` must not delete it. */

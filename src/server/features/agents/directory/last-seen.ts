@@ -52,6 +52,7 @@ const parseShape = shapeValidator({
  */
 export const LAST_SEEN = defineRecordKind<LastSeen>({
   name: 'agent-sighting',
+  isTransient: true,
   parse: (value) => {
     const lastSeen = parseShape(value)
     if (!lastSeen?.listeners.every((text) => typeof text === 'string')) return undefined

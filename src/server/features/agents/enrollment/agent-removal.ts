@@ -28,11 +28,10 @@ export async function writeRemoval(
     writes.push(records.putAll(AGENT_RECORD, [[key, markRemoved(agent)]]))
   const results = await Promise.all(writes)
   const missingNodes = results.flatMap((result) => result.missing_nodes ?? [])
-  const mergedResult = toWriteResult(
+  return toWriteResult(
     results.every(({ durable }) => durable),
     [...new Map(missingNodes.map((node) => [node.id, node])).values()],
   )
-  return { ...results[0], ...mergedResult }
 }
 
 /**

@@ -52,8 +52,8 @@ export class RuleProblems {
     for (const rule of this.index.rules) {
       // Already reported as `invalid-rule`.
       if (rule.invalid !== undefined) continue
-      // The built-in rule for shares may be overridden. The doctor warns about that separately.
-      if (rule.isHttpOnly === true) continue
+      // Built-in rules may be overridden. The doctor warns about that separately.
+      if (rule.isHttpOnly === true || rule.impliedBy !== undefined) continue
       const isTenantIgnored = rule.tenant !== '' && !this.hasNamespaces
       const winner = this.findWinner(getRequestSets(rule)[0] as RequestSet)
       if (winner === rule || !isStricter(rule, winner)) continue
@@ -92,25 +92,22 @@ export class RuleProblems {
     }
   }
 
-  /** Reports ports with an IP allowlist whose endpoint is open to everyone on the proxy port. */
+  /** Reports ports with an IP allowlist whose endpoint a rule opens to everyone on the proxy port. */
   *findBypassedPorts(ports: readonly NumberedPort[]): Generator<ProblemDetails> {
     if (this.proxy.tls.clientCas !== '') return
     for (const { number, port } of ports) {
       const { endpointId, tenantId: tenant, networks } = port
       if (!limitsAddresses(networks)) continue
       const winner = this.findWinner({ endpoint: endpointId.toLowerCase(), tenant, path: '' })
+      if (winner === this.fallback || winner.impliedBy !== undefined) continue
       if (!winner.allow.includes('public') || limitsAddresses(winner.networks)) continue
       const name = tenant === '' ? endpointId : `${tenant}/${endpointId}`
-      const cause =
-        winner === this.fallback
-          ? 'no access rule matches, and proxy.auth has no keys'
-          : `${this.format(winner)} is public`
       yield {
         code: 'port-allowlist-bypassed',
         subject: String(number),
         text:
           `TCP port ${number} is limited by "networks", but anyone can reach its endpoint ` +
-          `${name} through the proxy port: ${cause}`,
+          `${name} through the proxy port: ${this.format(winner)} is public`,
         remedy: `give ${name} an access rule with the same "networks", or require a token`,
       }
     }

@@ -78,13 +78,14 @@ function* findTrustedProxyOverlaps(
 }
 
 /**
- * Warns about tenants that a catch-all rule misses. A rule without a tenant never matches a
- * tenant's endpoint, even with `endpoint: '*'`.
+ * Warns about tenants that a catch-all rule misses, so that only `proxy.auth` applies to them.
+ * Without `proxy.auth`, ImpliedRules extends the rule to all tenants.
  */
 function* findUncoveredTenants(
   rules: readonly AccessRule[],
   { hasKeys, tenantIds }: RuleContext,
 ): Generator<string> {
+  if (!hasKeys) return
   const catchAllRules = rules.filter(({ endpoint }) => endpoint === '*')
   const tenantRules = catchAllRules.filter(({ tenant }) => tenant !== '')
   for (const rule of catchAllRules) {
@@ -100,9 +101,8 @@ function* findUncoveredTenants(
     if (uncoveredIds.length === 0) continue
     yield (
       `${formatRuleName(rule, rules.indexOf(rule))} does not match tenant endpoints, so the ` +
-        `endpoints of ${formatNames(uncoveredIds)} are open to ` +
-        `${hasKeys ? 'every valid token' : 'everyone'}; add a rule with endpoint "*" and ` +
-        'tenant "*"'
+        `endpoints of ${formatNames(uncoveredIds)} are open to every valid token; add a rule ` +
+        'with endpoint "*" and tenant "*"'
     )
     return
   }

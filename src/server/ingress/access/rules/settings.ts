@@ -94,6 +94,7 @@ const ruleFields = {
     'Claims that the caller must have, such as {groups: [ops, dev]}. For each listed claim, ' +
       'the caller must have at least one of the listed values. Use a path such as ' +
       'realm_access/roles for a nested claim. *@example.com matches all addresses in a domain. ' +
+      'Required with login and oauth; {iss: <issuer>} admits all users of the provider. ' +
       'On the command line, repeat the flag for each value, as in "groups: ops".',
   ),
   networks: cidrList({
@@ -180,6 +181,8 @@ export type RuleScope = Pick<RuleValues, 'endpoint' | 'tenant'>
 export type AccessRule = RuleValues & {
   /** Denies TCP and TLS connections. Set on the built-in rule by `sharing.http_only`. */
   readonly isHttpOnly?: boolean
+  /** Names the restriction that an implied rule follows from (see ImpliedRules). */
+  readonly impliedBy?: string
   /**
    * Set for a stored rule that this node considers invalid, and for a rule that was written for a
    * deleted tenant. All access to the endpoints in `deniedScopes` is denied.
@@ -264,6 +267,16 @@ function* validateRule(rule: AccessRule): Generator<Diagnostic> {
     yield {
       at: 'forward_headers',
       text: `forward_headers has more than ${FORWARD_HEADERS_MAX} names`,
+    }
+  }
+  const providerMethod = allow.find((method) => method === 'login' || method === 'oauth')
+  if (providerMethod !== undefined && claims.length === 0) {
+    yield {
+      at: 'allow',
+      text:
+        `a rule that allows "${providerMethod}" must also set "claims", or anyone with an ` +
+        "account at the provider would get in; add a claim such as 'email: *@example.com', or " +
+        "'iss: <the provider's issuer>' to admit all of its users",
     }
   }
   if (!allow.includes('public')) return
