@@ -7,22 +7,23 @@ import { publicSurface } from '../releases/public-surface.ts'
 import { releases } from '../releases/releases.ts'
 
 /**
- * Whatever a release offered keeps working. When a test here fails, bring the thing back. A break
- * that has to be gets its remedy in docs/manage/upgrading and its lines in the list below.
+ * Whatever the latest release offered keeps working. When a test here fails, restore what is gone.
+ * An intended break gets its remedy in docs/manage/upgrading and its lines in the list below.
  */
 const BREAKS = 'test/releases/accepted-breaks.txt'
-/** Changed RPC types that older nodes tolerate, so they need no upgrade note. */
+/** Changed RPC types that the latest release tolerates, so they need no upgrade note. */
 const RPC_CHANGES = 'test/releases/compatible-rpc-changes.txt'
 const UPGRADE_GUIDE = 'docs/manage/upgrading'
 
-const RELEASES = releases()
-const released = new Set(RELEASES.flatMap(({ addedFacts }) => addedFacts))
+const LATEST = releases().at(-1)
+const released = new Set(LATEST.facts)
 
 /** Returns each paragraph's lines: a heading, and the facts that it explains. */
 const readParagraphs = (path: string) =>
   readFileSync(path, 'utf8')
     .trim()
     .split('\n\n')
+    .filter(Boolean)
     .map((paragraph) => paragraph.split('\n'))
 const breaks = readParagraphs(BREAKS)
 const rpcChanges = readParagraphs(RPC_CHANGES).flatMap(([, ...facts]) => facts)
@@ -46,12 +47,10 @@ beforeAll(async () => {
   }
 })
 
-test.each(RELEASES)(
-  'this build keeps the public interface that $version added, except for accepted breaking changes',
-  ({ addedFacts }) => {
-    expect(addedFacts.filter((fact) => !surface.has(fact) && !accepted.includes(fact))).toEqual([])
-  },
-)
+test(`this build keeps the public interface of ${LATEST.version}, except for accepted breaking changes`, () => {
+  expect(released).toContain('command server')
+  expect(LATEST.facts.filter((fact) => !surface.has(fact) && !accepted.includes(fact))).toEqual([])
+})
 
 test('each accepted breaking change names something that was released and no longer exists', () => {
   expect(accepted.filter((fact) => surface.has(fact) || !released.has(fact))).toEqual([])

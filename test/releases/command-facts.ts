@@ -2,24 +2,14 @@ import type { Command } from '#io/command/command.ts'
 import type { getChildren, Section } from '#io/config/schema/section.ts'
 import type { Build } from './build.ts'
 
-/** Up to 0.3.0 the list is a constant, and 0.4.0 exports `loadAllCommands` as `allCommands`. */
-type Listed =
-  | { COMMANDS: readonly Command[] }
-  | Partial<Record<'allCommands' | 'loadAllCommands', () => Promise<readonly Command[]>>>
-
-/** Earlier releases export `getChildren` as `childrenOf`. */
-type Schema = { childrenOf: typeof getChildren } | { getChildren: typeof getChildren }
-
 /** The commands of a build in each spelling, and their flags with choices and defaults. */
 export async function commandFacts(build: Build): Promise<string[]> {
-  const listed = build.load('commands') as Listed
-  const commands =
-    'COMMANDS' in listed ? listed.COMMANDS : await (listed.loadAllCommands ?? listed.allCommands)()
-  const schema = build.load('section') as Schema
-  const listChildren = 'childrenOf' in schema ? schema.childrenOf : schema.getChildren
+  const listed = build.load('commands') as { loadAllCommands: () => Promise<readonly Command[]> }
+  const commands = await listed.loadAllCommands()
+  const schema = build.load('section') as { getChildren: typeof getChildren }
 
   function* flags(parent: Section, prefix: string): Generator<string> {
-    for (const { name, setting } of listChildren(parent)) {
+    for (const { name, setting } of schema.getChildren(parent)) {
       if (setting.node === 'items' || setting.options.yamlOnly === true) continue
       for (const spelling of [name, ...(setting.options.aliases ?? [])]) {
         const flag = `${prefix}${spelling.replaceAll('_', '-')}`

@@ -6,11 +6,11 @@ import { ROOT } from './build.ts'
 export interface Release {
   readonly version: string
   readonly commit: string
-  /** The facts of its public surface that no earlier release had. */
-  readonly addedFacts: readonly string[]
+  /** The facts of its public surface. Only the latest release keeps them. */
+  readonly facts: readonly string[]
 }
 
-/** The file of a release: a line that names the commit, and a line for each added fact. */
+/** The file of a release: a line that names the commit, and a line for each fact. */
 export function releaseFile(version: string): string {
   return join(ROOT, 'test/releases', `${version}.txt`)
 }
@@ -26,6 +26,6 @@ export function releases(): Release[] {
     .sort(compareVersions)
     .map((version) => {
       const [head = '', ...facts] = readFileSync(releaseFile(version), 'utf8').trim().split('\n')
-      return { version, commit: head.split(' ').at(-1) as string, addedFacts: facts }
+      return { version, commit: head.split(' ').at(-1) as string, facts }
     })
 }

@@ -19,7 +19,7 @@ const KEY = 'a key of thirty-two bytes or more'
 const AFTER_A_PING = /^(json .*\.rtt_ms |metric .*_rtt_seconds\{)/
 
 /** The data of a `problem.raised` event, which this node emits only on an overloaded machine. */
-const UNDER_LOAD = /^json status events .*\.data\.(code|remedy|since|subject|text) /
+const UNDER_LOAD = /^json event list .*\.data\.(code|remedy|since|subject|text) /
 
 const ADMIN_PATHS = [
   '/health',
@@ -46,10 +46,7 @@ const ADMIN_COMMANDS = [
   'status upstream endpoints --verbose',
   'status proxy endpoints',
   'status proxy endpoints --verbose',
-  'status problems',
-  'status endpoints',
-  'status tunnels',
-  'status agents',
+  'problem list',
   'endpoint list',
   'endpoint public',
   'tunnel list',
@@ -60,36 +57,29 @@ const ADMIN_COMMANDS = [
   'account list',
   'key list',
   'node list',
-  'problem list',
-  'status certificates',
-  'admin join-key list',
-  'status captures',
+  'certificate list',
+  'join-key list',
   'capture list',
   'capture get web',
-  'status capture web',
-  'admin stop-capture web',
-  'admin delete-capture web',
-  'admin block other --reason test',
-  'status blocks',
-  'admin unblock other',
-  'admin revoke --sub device --expires-at 2999-01-01T00:00:00Z',
-  'status revocations',
+  'capture stop web',
+  'capture delete web',
+  'endpoint block other --reason test',
+  'endpoint list --blocked',
+  'endpoint unblock other',
+  'token revoke --sub device --expires-at 2999-01-01T00:00:00Z',
   'token list',
-  'admin unrevoke sub:device',
-  'admin set-rule www --endpoint www --allow public',
-  'status access',
+  'token restore sub:device',
+  'rule set www --endpoint www --allow public',
   'rule list',
   'rule get www',
   'rule explain / --endpoint www',
-  'access explain / --endpoint www',
-  'admin delete-rule www',
+  'rule delete www',
   'server doctor',
-  'admin rebalance n1',
-  'admin undrain n1',
-  'status members',
+  'node rebalance n1',
+  'node undrain n1',
   'cluster members',
-  'admin forget-members',
-  'status events',
+  'cluster forget-members',
+  'event list',
 ]
 
 /**
@@ -122,7 +112,7 @@ async function observeCluster(observer: Observer, service: string): Promise<void
   const agentUrl = urlOf((await agent.logged('serving metrics'))['port'])
   await node.logged('upstream connected')
 
-  await observer.json('admin capture web', `--server.url ${admin}`)
+  await observer.json('capture start web', `--server.url ${admin}`)
   // Not by `fetch`: the capture shows the header fields, and those of `fetch` change with Node.
   const request = get(proxy, { headers: { 'x-piko-endpoint': 'web' } })
   await text(((await once(request, 'response')) as [IncomingMessage])[0])
@@ -169,7 +159,7 @@ async function observeBackup(observer: Observer, admin: string): Promise<void> {
   const file = join(observer.build.folder, 'passphrase')
   writeFileSync(file, KEY)
   const rest = `${file}.backup --passphrase-file ${file} --server.url ${admin}`
-  for (const line of ['admin export', 'admin import']) await observer.json(line, rest)
+  for (const line of ['backup create', 'backup restore']) await observer.json(line, rest)
 }
 
 function urlOf(port: unknown): string {

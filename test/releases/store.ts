@@ -321,7 +321,7 @@ async function writeOtherForms(databaseUrl: string): Promise<void> {
   for (const path of LISTS) responses[path] = await api('GET', path)
   const { endpoints: usage } = await api('GET', 'usage')
   save('export.json', await api('POST', 'records/export', { seal_key: MADE_UP.sealKey }))
-  piko('admin', 'export', join(folder, 'piko.backup'), `--server.url=${admin}`)
+  piko('backup', 'create', join(folder, 'piko.backup'), `--server.url=${admin}`)
   await child.stop('SIGTERM')
   const dump = ['--inserts', '--no-owner', '--no-privileges', `--file=${folder}/postgresql.sql`]
   execFileSync('pg_dump', [...dump, databaseUrl])

@@ -120,8 +120,8 @@ test('a record of an unknown kind is replicated to a joining node and persisted 
 
 test('test/state-formats has a fixture for every released record kind', () => {
   const stored = StoredState.all().flatMap(({ recordsInForce }) => recordsInForce)
-  const kinds = releases().flatMap(({ addedFacts }) =>
-    addedFacts.flatMap((fact) => /^record kind (.*)$/.exec(fact)?.[1] ?? []),
+  const kinds = releases().flatMap(({ facts }) =>
+    facts.flatMap((fact) => /^record kind (.*)$/.exec(fact)?.[1] ?? []),
   )
   expect(new Set(stored.map(({ kind }) => kind))).toEqual(new Set(kinds))
 })
@@ -197,7 +197,7 @@ describe.each(StoredState.all())('state written by $version', (stored) => {
     const url = `--server.url=http://${formatHostPort(node.addresses.admin)}`
     const env = { PIKO_BACKUP_PASSPHRASE: MADE_UP.passphrase }
     const context = { env, print: () => {}, warn: () => {} }
-    expect(await run(['admin', 'import', stored.path('piko.backup'), url], context)).toBe(0)
+    expect(await run(['backup', 'restore', stored.path('piko.backup'), url], context)).toBe(0)
     await expectRecords(node, { ...expected, records: stored.recordsInForce })
   })
 
