@@ -37,8 +37,8 @@ export function renderCliReference(): string {
     ...SHORTHANDS,
     '## Old forms',
     '',
-    'The commands of earlier releases and of the Go Piko keep their flags, output and exit ' +
-      'codes, apart from added fields and columns. ' +
+    'The commands of the Go Piko keep their flags, output and exit codes, apart from added ' +
+      'fields and columns. ' +
       'The flags and output of the new form may differ.',
     '',
     '| old form | new form |',

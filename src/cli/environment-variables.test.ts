@@ -10,7 +10,7 @@ import { forwardTcpConfig } from '#forward/settings.ts'
 import { loadAllCommands } from './commands.ts'
 import { doctorConfig, serverDoctorConfig } from './commands/doctor-commands.ts'
 import { healthConfig } from './commands/health-command.ts'
-import { apiConfig, statusConfig } from './api/settings.ts'
+import { resourceConfig, statusConfig } from './api/settings.ts'
 
 /** The URLs and tokens that commands take from the environment. */
 
@@ -46,7 +46,7 @@ test('agent, forward and doctor read PIKO_URL and PIKO_TOKEN, but not the admin 
 })
 
 test('admin commands read the admin variables, but not the agent token', () => {
-  for (const root of [statusConfig, apiConfig, serverDoctorConfig]) {
+  for (const root of [statusConfig, resourceConfig, serverDoctorConfig]) {
     const { server, token } = loadConfig(root, { env: { ...CONNECT, ...ADMIN } })
     expect([server.url, token.reveal()]).toEqual(Object.values(ADMIN))
     const without = loadConfig(root, { env: CONNECT })

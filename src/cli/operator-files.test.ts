@@ -336,7 +336,7 @@ test.each([
   async (saved, used, cause) => {
     const backup = file('backup', await sealBackup([], used))
     const flag = `--passphrase-file=${file('passphrase', saved)}`
-    const { code, stderr } = await piko('admin', 'import', backup, flag)
+    const { code, stderr } = await piko('backup', 'restore', backup, flag)
     expect(stderr).toContain(`the passphrase is wrong: ${cause}`)
     expect(stderr).not.toContain('hunter2')
     expect(code).toBe(1)
@@ -353,7 +353,7 @@ test.each([
   for (const { stderr } of [
     await piko('token', 'create', '--key-file', path),
     // The target exists, so the export stops before it connects.
-    await piko('admin', 'export', path, '--passphrase-file', path),
+    await piko('backup', 'create', path, '--passphrase-file', path),
     await check(`admin: { login: { client_secret_file: ${path} } }`),
   ]) {
     expect(stderr).toContain(warning)

@@ -8,8 +8,8 @@ const COMMANDS = [
 ].map((name) => command(name))
 COMMANDS.push(
   command('agent http', { aliases: [['agent']] }),
-  command('status endpoints', { replacedBy: 'endpoint list' }),
-  command('admin drain', { replacedBy: 'node drain' }),
+  command('status upstream endpoints', { replacedBy: 'endpoint list' }),
+  command('test cluster', { replacedBy: 'cluster demo' }),
 )
 
 const resolve = (line, wantsHelp = false) =>
@@ -43,7 +43,7 @@ test.each([
   ['endpont', '"piko endpoint"?'],
   ['endpoints lst', '"piko endpoint list"?'],
   ['endpoint rm', 'unknown command "endpoint rm"; use list, get, or see piko endpoint --help'],
-  ['admin drian', '"piko node drain"?'],
+  ['test clustr', '"piko cluster demo"?'],
   ['status bogus', 'unknown command "status bogus"; see piko status --help'],
 ])('piko %s is rejected with a hint', (line, hint) => {
   expect(() => resolve(line)).toThrow(hint)

@@ -148,16 +148,16 @@ describe('settings and flags', () => {
   })
 
   test.each([
-    ['admin set-rule a', 'endpoint tenant path claims networks rate scopes'],
-    ['admin revoke', 'tenant expires-at'],
-    ['admin block a', 'tenant'],
-    ['admin unblock a', 'tenant'],
-    ['admin agent remove a', 'tenant'],
-    ['admin service delete a', 'tenant'],
-    ['admin join-key create', 'listen tenant'],
+    ['rule set a', 'endpoint tenant path claims networks rate scopes'],
+    ['token revoke', 'tenant expires-at'],
+    ['endpoint block a', 'tenant'],
+    ['endpoint unblock a', 'tenant'],
+    ['device revoke a', 'tenant'],
+    ['service delete a', 'tenant'],
+    ['join-key create', 'listen tenant'],
     ['token create', 'sub endpoints listen connect targets tenant'],
     ['token inspect a', 'key key-file'],
-    ['status endpoints', 'config.path'],
+    ['endpoint list', 'config.path'],
   ])('piko %s rejects an empty value for each of these flags: %s', async (line, flags) => {
     for (const flag of flags.split(' ')) {
       const { code, stderr } = await runPiko([...line.split(' '), `--${flag}`, ''])

@@ -143,11 +143,11 @@ test('compose: in the example, requests reach the service, and the state outlive
   const server = 'server --state-dir /var/lib/piko --admin.bind-addr 127.0.0.1:8002'
   await compose(`run --detach --name compose-first piko ${server}`)
   await eventually(() =>
-    dockerLater(...'exec compose-first piko admin revoke --sub device'.split(' ')),
+    dockerLater(...'exec compose-first piko token revoke --sub device'.split(' ')),
   )
   docker('rm', '--force', 'compose-first')
   await compose('up --detach --wait')
   await expectIpv4Only(8_000, 8_001)
   expect(await get(8_000, undefined, 'my-compose-service')).toBe('200')
-  expect(await compose('exec -T piko piko status revocations')).toContain('sub:device')
+  expect(await compose('exec -T piko piko token list')).toContain('sub:device')
 })

@@ -19,14 +19,14 @@ test('a backup of 100,000 records survives an import and export round trip', asy
   const { admin } = await startNodeProcess('n1', ['--state-dir', makeStateDir()])
   const piko = async (...words: readonly string[]) => {
     let stderr = ''
-    const code = await run(['admin', ...words, `--server.url=http://127.0.0.1:${admin.port}`], {
+    const code = await run(['backup', ...words, `--server.url=http://127.0.0.1:${admin.port}`], {
       env: { PIKO_BACKUP_PASSPHRASE: PASSPHRASE },
       print: () => {},
       warn: (text) => void (stderr += text),
     })
     expect({ code, stderr }).toMatchObject({ code: 0 })
   }
-  await piko('import', before)
-  await piko('export', after)
+  await piko('restore', before)
+  await piko('create', after)
   expect(await openBackup(readFileSync(after), PASSPHRASE)).toEqual(records)
 })

@@ -175,10 +175,10 @@ describe.each(['state_dir', 'PostgreSQL'])('acknowledged writes with %s', (store
     expectAllAt(late)
     const backUp = async (word, at) => {
       const env = { PIKO_BACKUP_PASSPHRASE: 'the passphrase of a test' }
-      const outcome = await runPiko(['admin', word, backup, atNode(at)], { env })
+      const outcome = await runPiko(['backup', word, backup, atNode(at)], { env })
       expect(outcome).toEqual({ ...outcome, code: 0 })
     }
-    await backUp('export', late)
+    await backUp('create', late)
     await Promise.all([peer.stop(), late.stop()])
     // The copy is what a crash leaves. It is made in the saver's queue, while no write runs.
     await storeOf(node).replica.saver.storageQueue.run(async () =>
@@ -192,7 +192,7 @@ describe.each(['state_dir', 'PostgreSQL'])('acknowledged writes with %s', (store
       await again.stop()
     }
     const restored = await startEnrollingNode('n4')
-    await backUp('import', restored)
+    await backUp('restore', restored)
     expectAllAt(restored)
   })
 })

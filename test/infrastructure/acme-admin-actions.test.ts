@@ -34,7 +34,7 @@ const flagsOf = (pebble, folder = makeStateDir()) => [
 const byDns = ({ hook }) => [`--acme.dns.hook=${hook}`, '--acme.dns.delay=0']
 const joining = ({ addresses }) => `--cluster.join=${formatHostPort(addresses.gossip)}`
 const recordsOf = (node) => node.server.components.records
-const admin = async (node, ...words) => runPiko(['admin', 'certificate', ...words, atNode(node)])
+const admin = async (node, ...words) => runPiko(['certificate', ...words, atNode(node)])
 const refusing = (reply) => async (request, pass) =>
   request.resource === 'order-plz' ? reply : pass()
 const BROKEN = problem(500, { type: 'serverInternal', detail: 'broken' })

@@ -73,7 +73,7 @@ class Field {
 
   async admin(line) {
     const env = { PIKO_BACKUP_PASSPHRASE: 'the passphrase of a test' }
-    const outcome = await runPiko(`admin ${line} ${atNode(this.nodes[1])}`, { env })
+    const outcome = await runPiko(`${line} ${atNode(this.nodes[1])}`, { env })
     if (outcome.code !== 0) throw new Error(`${line}: ${outcome.stderr}`)
   }
 
@@ -112,7 +112,7 @@ class Field {
     const { key_fingerprint: fingerprint } = (await this.expectListed(listed)).enrollment
     await this.device.line(new RegExp(`waits for the approval.*${cause}.*${fingerprint}`))
     const tenant = this.tenant && ` --tenant ${this.tenant}`
-    await this.admin(`agent approve pump-1 --key-fingerprint ${fingerprint}${tenant}`)
+    await this.admin(`device approve pump-1 --key-fingerprint ${fingerprint}${tenant}`)
   }
 }
 
@@ -122,7 +122,7 @@ async function reimage(field) {
 
 async function backUp(field) {
   const backup = join(makeStateDir(), 'backup')
-  await field.admin(`export ${backup}`)
+  await field.admin(`backup create ${backup}`)
   return backup
 }
 
@@ -130,7 +130,7 @@ async function backUp(field) {
 async function restore(field, backup) {
   await Promise.all(field.nodes.map(async (node) => node.stop()))
   await field.startCluster()
-  await field.admin(`import ${backup}`)
+  await field.admin(`backup restore ${backup}`)
 }
 
 /** `before` runs before the device has enrolled, and its result goes to `happen`. */

@@ -53,7 +53,7 @@ test('agent updates are rejected while a 0.3.0 node is in the cluster, and a rem
   await old.program.stop('SIGTERM')
 
   const alone = await startOld()
-  const removal = await runPiko(`admin agent remove pump-1 ${atNode({ addresses: alone })}`)
+  const removal = await runPiko(`device revoke pump-1 ${atNode({ addresses: alone })}`)
   expect(removal).toMatchObject({ code: 0 })
   await alone.program.stop('SIGTERM')
   for (const i of [1, 2, 3]) expect(await change(i)).toMatchObject({ status: 200 })

@@ -34,9 +34,7 @@ test('curl reaches nginx HTTPS virtual hosts as network services, and a certific
   const piko = async (line) => (await runPiko(`${line} ${atNode(node)}`)).stdout
   const https = `--via ${ENDPOINT} --target ${target} --protocol https --root-cas ${authority.cert}`
   for (const id of ['wiki', 'api', 'shop']) {
-    expect(
-      await piko(`admin service create ${id} ${https} --server-name ${id}.corp.test`),
-    ).toContain(id)
+    expect(await piko(`service create ${id} ${https} --server-name ${id}.corp.test`)).toContain(id)
   }
   const curl = async (id, path = '/', ...flags) => {
     const url = `http://127.0.0.1:${node.addresses.proxy.port}${path}`
@@ -45,7 +43,7 @@ test('curl reaches nginx HTTPS virtual hosts as network services, and a certific
   }
 
   await expect
-    .poll(async () => piko('status services --output table'))
+    .poll(async () => piko('service list --output table'))
     .toMatch(/api +.*online[^]*shop +.*offline .*is for DNS:wiki.corp.test, not for shop.corp.test/)
   for (const id of ['wiki', 'api']) {
     const response = await curl(id)
@@ -67,7 +65,7 @@ test.skipIf(whyNoPreviousRelease() !== undefined)(
     const flags = [`--state-dir=${makeStateDir()}`]
     const node = await startNodeProcess('n1', flags)
     for (const protocol of ['http', 'https']) {
-      const line = `admin service create ${protocol} --via ${ENDPOINT} --target ${target}`
+      const line = `service create ${protocol} --via ${ENDPOINT} --target ${target}`
       const at = `--server.url=http://127.0.0.1:${node.admin.port}`
       expect(await runPiko(`${line} --protocol ${protocol} ${at}`)).toMatchObject({ code: 0 })
     }

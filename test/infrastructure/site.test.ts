@@ -107,8 +107,8 @@ async function startSite() {
       'select inet_server_addr()',
     )
   const addService = async (name, target, protocol) => {
-    const create = `admin service create ${name} --via=site-a --target=${target}`
-    await piko(cloud, `${create} --protocol=${protocol}`).line(/^id: /)
+    const create = `service create ${name} --via=site-a --target=${target}`
+    await piko(cloud, `${create} --protocol=${protocol}`).line(/^service ".*" created/)
   }
   return { gateway, hosts, database, run, curl, psql, forward, statusOf, addService }
 }

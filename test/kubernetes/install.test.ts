@@ -135,9 +135,9 @@ test(
     await underLoad(clients, ['the deletion of each pod', () => deleteEachPod(shell, all)])
 
     await shell.paste(FORWARD)
-    const agents = await shell.run('piko status agents --output table')
+    const agents = await shell.run('piko device list --output table')
     expect(agents.match(/^acme-\d .*\bonline\b/gm)).toHaveLength(2)
-    expect(await shell.run('piko status agents --search duplicated')).not.toContain('acme')
+    expect(await shell.run('piko device list --search duplicated')).not.toContain('acme')
     await expectRevocationSurvivesKill(shell, ca)
   },
 )

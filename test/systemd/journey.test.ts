@@ -137,7 +137,7 @@ describe('a node set up by piko init, with agents from the one-line installer', 
     ['pump-18', '\u007fELF'],
   ])('the one-line installer installs and enrolls the agent %s', async (name, beginning) => {
     const pump = pumps[name]
-    const key = await admin(`piko admin join-key create --names 'pump-*' 2>/dev/null`)
+    const key = await admin(`piko join-key create --names 'pump-*' 2>/dev/null`)
     pump.save(`${ROOT}/key`, key)
     const line = ofGuide('curl -fsSL').replace('pump-17', name)
     expect(await pump.must(line)).toContain('It is ready')
@@ -156,13 +156,13 @@ describe('a node set up by piko init, with agents from the one-line installer', 
     await server.must(`${token} > client.token`)
     await untilHello()
     expect(await request('pump-17')).toMatch(/ 401$/)
-    await admin('piko admin set-rule pump-17 --endpoint pump-17 --allow public')
+    await admin('piko rule set pump-17 --endpoint pump-17 --allow public')
     expect(await request('pump-17')).toBe('hello from with-node 200')
-    await admin('piko admin block pump-17 --for 2h --reason abuse')
+    await admin('piko endpoint block pump-17 --for 2h --reason abuse')
     expect(await request('pump-17')).toMatch(/ 403$/)
-    await admin('piko admin unblock pump-17; piko admin block orders --for 2h --reason abuse')
+    await admin('piko endpoint unblock pump-17; piko endpoint block orders --for 2h --reason abuse')
     await admin(`openssl rand -hex 32 > passphrase.txt
-      piko admin export piko.backup --passphrase-file passphrase.txt; test -s piko.backup`)
+      piko backup create piko.backup --passphrase-file passphrase.txt; test -s piko.backup`)
   })
 
   test('the whole setup survives a reboot of every machine, even if the agents start first', async () => {
@@ -175,7 +175,7 @@ describe('a node set up by piko init, with agents from the one-line installer', 
     await server.boot()
     await untilHello()
     expect(await request('pump-17')).toBe('hello from with-node 200')
-    expect(await admin('piko status blocks')).toContain('orders')
+    expect(await admin('piko endpoint list --blocked')).toContain('orders')
     expect(pebble.orders).toHaveLength(orders)
   })
 
@@ -207,12 +207,12 @@ describe('a node set up by piko init, with agents from the one-line installer', 
     const pump = pumps['pump-18']
     pump.save(
       `${ROOT}/key`,
-      await admin('piko admin join-key create --names valve --approve 2>/dev/null'),
+      await admin('piko join-key create --names valve --approve 2>/dev/null'),
     )
     const line = `sudo piko install agent http valve 8080 --connect.url https://${DOMAIN}`
     const waiting = await pump.run(`${line} --join-key-file key --workers 2`)
     expect(waiting).toMatchObject({ code: 1, output: expect.stringContaining('fingerprint') })
-    await admin('piko admin agent approve valve')
+    await admin('piko device approve valve')
     await eventually(async () =>
       expect(await pump.must('systemctl status piko-agent@valve')).toContain('Status: "ready"'),
     )
@@ -224,7 +224,7 @@ describe('a node set up by piko init, with agents from the one-line installer', 
     await server.must(`${ofGuide(`${SUDO_PIKO} uninstall server`)}; ! pgrep -u piko-server`)
     await server.must(ofGuide(`${SUDO_PIKO} install server`))
     await pump.must(`sudo piko install agent http pump-17 8080 --connect.url https://${DOMAIN}`)
-    expect(await admin('piko status blocks')).toContain('orders')
+    expect(await admin('piko endpoint list --blocked')).toContain('orders')
     await untilHello()
   })
 })
@@ -240,7 +240,8 @@ describe('other ways to install a systemd service', () => {
       openssl rand -hex 32 > keys/secret
       printf 'state_dir: state\\ncluster: { secret_file: keys/secret }\\n' > server.yaml
       piko install server --config.path server.yaml --workers 2 --admin.bind-addr 127.0.0.1:8002
-      piko admin block kept --for 1h; systemctl restart piko-server; piko status blocks; ls state
+      piko endpoint block kept --for 1h; systemctl restart piko-server
+    piko endpoint list --blocked; ls state
       piko install agent http text 8080 --labels ${shellQuote(label)}
       tr '\\0' '\\n' < /proc/${mainPid('piko-agent@text')}/cmdline
       piko uninstall agent --name text; piko uninstall server`)
@@ -287,13 +288,13 @@ describe('other ways to install a systemd service', () => {
       host.save('/etc/systemd/system/piko-server.service', unit)
       host.save('/etc/piko/server.yaml', 'admin: { bind_addr: 127.0.0.1:8002 }\n')
       await host.must('systemctl daemon-reload; systemctl enable --now piko-server')
-      await eventually(async () => host.must('piko admin block kept --for 1h'))
+      await eventually(async () => host.must('piko endpoint block kept --for 1h'))
       const install = 'piko install server --config.path /etc/piko/server.yaml'
       expect((await host.run(`${install} --admin.bind-addr :8080`)).output).toContain('restored')
       expect(await host.must('systemctl cat piko-server')).toContain(unit.trim())
-      expect(await host.must('piko status blocks')).toContain('kept')
+      expect(await host.must('piko endpoint list --blocked')).toContain('kept')
       await host.must(install)
-      expect(await host.must('piko status blocks')).toContain('kept')
+      expect(await host.must('piko endpoint list --blocked')).toContain('kept')
       await host.must('piko uninstall server; userdel piko-server; rm -r /var/lib/{private/,}piko')
     },
   )

@@ -107,7 +107,7 @@ test('a release is taken back without a failed request, and a later one installs
   const [first] = devices
   await first.install('', { program: 'piko', listener: 'tcp one--ssh 22' })
   for (const name of names)
-    await fleet.admin(`piko admin set-rule ${name} --endpoint ${name} --allow public`)
+    await fleet.admin(`piko rule set ${name} --endpoint ${name} --allow public`)
   fleet.server.save('/opt/good.cjs', buildVersion(VERSION))
   const takeBack = async (key: string) =>
     fleet.admin(`piko release sign-rollback --key-file ${key}.pem --from /opt/piko \

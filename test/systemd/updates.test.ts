@@ -67,7 +67,7 @@ test('a good update fails no request, and a check costs little traffic', async (
   const device = await fleet.addDevice('good')
   await device.install(`--update-key "$(grep -v ^- update.pub | tr -d '\\n')"`)
   await device.install('', { listener: 'tcp good--ssh 22' })
-  await fleet.admin('piko admin set-rule good --endpoint good --allow public')
+  await fleet.admin('piko rule set good --endpoint good --allow public')
   const traffic = new Traffic(fleet.rootPem, { [`good.${DOMAIN}`]: 'web' })
   await traffic.untilServed()
   const result = await traffic.measure(async () => device.expectUpdate(NEW_VERSION))

@@ -2,10 +2,10 @@ import { JOIN_KEY_PATTERN, joinKeyHash, joinKeyId } from '#io/auth/keys/join-key
 import { parseFlags } from '#io/config/read/flags.ts'
 import { type ConfigOf, type Section, walkLeaves } from '#io/config/schema/section.ts'
 import { type Command, type CommandContext, defineCommand, NO_FLAGS } from '#io/command/command.ts'
-import { warnIfContextIgnored, withAdminContext } from '../contexts/admin-context.ts'
+import { withAdminContext } from '../contexts/admin-context.ts'
 import { ExitCode } from '#io/command/exit-code.ts'
 import { AdminError } from './admin-client.ts'
-import { type ApiConfig, apiConfig, resourceConfig } from './settings.ts'
+import { type ApiConfig, resourceConfig } from './settings.ts'
 import { UsageError } from '#io/command/usage.ts'
 import { ApiOutput } from './api-output.ts'
 import { ApiSession, type Collection, isNotFound, type Query, type Route } from './api-session.ts'
@@ -24,16 +24,13 @@ export interface ApiInvocation<Flags extends Section = Section> {
   readonly flags: ConfigOf<Flags>
   /** The command's argument, or empty. */
   readonly id: string
-  readonly isOldForm: boolean
   readonly config: ApiConfig
   readonly context: CommandContext
 }
 
 interface CommandSpec<Flags extends Section> {
-  /** `<noun> <verb>`. A name with a flag belongs to another command, so only `oldName` is added. */
+  /** `<noun> <verb>`. */
   readonly name: string
-  /** The name up to 0.4.0, which prints YAML by default. */
-  readonly oldName?: string
   readonly aliases?: readonly string[]
   readonly arguments?: string
   /** What the command does, for errors. Needed if the argument may contain a secret. */
@@ -94,7 +91,7 @@ interface WriteSpec<Item, Flags extends Section> extends GetSpec<Item, Flags> {
 export function listCommand<Item, Flags extends Section>(
   collection: Collection<Item>,
   { isListed = () => true, ...spec }: ListSpec<Item, Flags>,
-): ApiCommand[] {
+): ApiCommand {
   return customCommand<Item, Flags>({
     ...spec,
     name: collection.command,
@@ -110,7 +107,7 @@ export function listCommand<Item, Flags extends Section>(
 }
 
 /** Defines a command that prints one object. */
-export function getCommand<Item, Flags extends Section>(spec: GetSpec<Item, Flags>): ApiCommand[] {
+export function getCommand<Item, Flags extends Section>(spec: GetSpec<Item, Flags>): ApiCommand {
   return customCommand<Item, Flags>({
     ...spec,
     routes: [spec.route],
@@ -122,7 +119,7 @@ export function getCommand<Item, Flags extends Section>(spec: GetSpec<Item, Flag
 /** Defines a command that makes one change and prints it. */
 export function writeCommand<Item, Flags extends Section>(
   spec: WriteSpec<Item, Flags>,
-): ApiCommand[] {
+): ApiCommand {
   return customCommand<Item, Flags>({
     ...spec,
     routes: [spec.route],
@@ -142,13 +139,12 @@ export async function runWrite<Flags extends Section>(
     after,
   }: Omit<WriteSpec<never, Flags>, keyof CommandSpec<Flags> | 'of'>,
 ): Promise<void> {
-  const { api, output, flags, id, isOldForm, context } = invocation
+  const { api, output, flags, id, context } = invocation
   await before?.(invocation)
-  const headers = isOldForm ? {} : { prefer: 'changes' }
   const result = await api.call<Record<string, unknown>>(route, {
     query: query?.(flags),
     body: body?.(flags, id),
-    headers,
+    headers: { prefer: 'changes' },
   })
   const warning = await unmatched?.check(invocation, result)
   if (warning !== undefined) context.warn(`piko: warning: ${formatCell(warning)}\n`)
@@ -162,19 +158,6 @@ export async function runWrite<Flags extends Section>(
   await after?.(invocation)
 }
 
-/** Defines a command and its old form, which share one implementation. */
-export function customCommand<Item, Flags extends Section>(
-  spec: CustomSpec<Item, Flags>,
-): ApiCommand[] {
-  const { name, oldName, aliases = [] } = spec
-  return [
-    ...(name.includes(' --')
-      ? []
-      : [{ ...defineForm(spec, name), aliases: aliases.map((alias) => alias.split(' ')) }]),
-    ...(oldName === undefined ? [] : [{ ...defineForm(spec, oldName), replacedBy: name }]),
-  ]
-}
-
 function describeAction({ name, action, summary }: CommandSpec<Section>, id: string): string {
   const [noun, verb] = name.split(' ')
   if (action !== undefined) return action
@@ -184,21 +167,19 @@ function describeAction({ name, action, summary }: CommandSpec<Section>, id: str
     : `${verb} ${noun} ${JSON.stringify(id)}`
 }
 
-function defineForm<Item, Flags extends Section>(
+/** Defines a command that makes its own calls and prints its own output. */
+export function customCommand<Item, Flags extends Section>(
   spec: CustomSpec<Item, Flags>,
-  name: string,
 ): ApiCommand {
-  const { summary, description = '', examples = [''], routes } = spec
-  const isOldForm = name !== spec.name
-  // An old script that changes the local node must not change another cluster after a login.
-  const usesContext = !isOldForm || routes.every((route) => route.startsWith('GET '))
+  const { name, aliases = [], summary, description = '', examples = [''], routes } = spec
   const command = defineCommand({
     words: name.split(' '),
+    aliases: aliases.map((alias) => alias.split(' ')),
     arguments: spec.arguments ?? '',
     summary,
     description: `${summary}. ${description}`.trimEnd(),
     examples: examples.map((example) => `piko ${name} ${example}`.trimEnd()),
-    root: isOldForm ? apiConfig : resourceConfig,
+    root: resourceConfig,
     ...(spec.flags && { flags: spec.flags }),
     async run(invocation) {
       const {
@@ -207,33 +188,26 @@ function defineForm<Item, Flags extends Section>(
         positionals: [argument = ''],
       } = invocation
       const id = spec.toJoinKeyId?.(argument) ?? argument
-      if (!usesContext) warnIfContextIgnored(invocation)
-      const config = usesContext ? withAdminContext(invocation) : invocation.config
+      const config = withAdminContext(invocation)
       const action = describeAction(spec, id)
       const api = new ApiSession({ config, context, id, action })
-      const output = new ApiOutput(context, config.output, isOldForm)
-      await spec
-        .run({ api, output, flags, id, isOldForm, config, context })
-        .catch(async (error: unknown) => {
-          if (usesContext && error instanceof AdminError && error.status === 401)
-            throw new AdminError(`${error.message}; "piko login" saves a token`)
-          if (!isNotFound(error) || error.serverCode === 'unknown-operation') throw error
-          const isOtherTenant =
-            error.serverCode === 'tenant-not-found' && spec.of?.key !== 'tenants'
-          const hint = isOtherTenant
-            ? 'see "piko tenant list"'
-            : spec.of && (await api.suggest(spec.of))
-          throw new AdminError([error.message, hint].filter(Boolean).join('; '))
-        })
+      const output = new ApiOutput(context, config.output)
+      await spec.run({ api, output, flags, id, config, context }).catch(async (error: unknown) => {
+        if (error instanceof AdminError && error.status === 401)
+          throw new AdminError(`${error.message}; "piko login" saves a token`)
+        if (!isNotFound(error) || error.serverCode === 'unknown-operation') throw error
+        const isOtherTenant = error.serverCode === 'tenant-not-found' && spec.of?.key !== 'tenants'
+        const hint = isOtherTenant
+          ? 'see "piko tenant list"'
+          : spec.of && (await api.suggest(spec.of))
+        throw new AdminError([error.message, hint].filter(Boolean).join('; '))
+      })
       return ExitCode.ok
     },
   })
   const execute: Command['execute'] = async (argv, context) => {
     if (spec.toJoinKeyId === undefined) rejectJoinKeys(argv)
-    for (const message of findRepeatedFlags(spec.flags ?? NO_FLAGS, argv)) {
-      if (!isOldForm) throw new UsageError(message)
-      context.warn(`piko: warning: ${message}; only the last one is used\n`)
-    }
+    rejectRepeatedFlags(spec.flags ?? NO_FLAGS, argv)
     return command.execute(argv, context)
   }
   return { ...command, routes, execute }
@@ -253,11 +227,11 @@ function rejectJoinKeys(argv: readonly string[]): void {
 }
 
 /** With `--path /a --path /b`, the last value would win and leave `/a` unprotected. */
-function* findRepeatedFlags(flags: Section, argv: readonly string[]): Generator<string> {
+function rejectRepeatedFlags(flags: Section, argv: readonly string[]): void {
   const occurrences = parseFlags([flags], argv).flags
   for (const { flag = '', setting } of walkLeaves(flags)) {
     const values = new Set(occurrences.get(flag)?.map(({ text }) => text))
     if (setting.node === 'field' && values.size > 1)
-      yield `--${flag} takes one value, but got ${values.size}`
+      throw new UsageError(`--${flag} takes one value, but got ${values.size}`)
   }
 }

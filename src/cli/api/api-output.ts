@@ -22,26 +22,23 @@ const REPORTED_PROPERTIES = new Set([
 export class ApiOutput {
   private readonly context: CommandContext
   private readonly format: OutputFormat
-  /** Old forms keep the standard output of 0.4.0. */
-  private readonly isOldForm: boolean
   /** Whether the format is meant for people. */
   readonly isTable: boolean
   /** The width that the output must fit, if any. */
   readonly width: number | undefined
 
-  constructor(context: CommandContext, format: OutputFormat, isOldForm: boolean) {
+  constructor(context: CommandContext, format: OutputFormat) {
     this.context = context
     this.format = format
-    this.isOldForm = isOldForm
     this.isTable = format === 'table' || format === 'wide'
-    this.width = format === 'table' && !isOldForm ? context.columns || undefined : undefined
+    this.width = format === 'table' ? context.columns || undefined : undefined
   }
 
   /** Prints a list. `document` replaces the list in JSON and YAML. */
   list<Item>(
     { key, label = key, columns, optional }: Omit<Collection<Item>, 'command' | 'route' | 'id'>,
     items: readonly Item[],
-    document: object = this.isOldForm ? { [key]: items } : items,
+    document: object = items,
   ): void {
     const { context, format, width } = this
     if (items.length === 0 && width !== undefined) return context.warn(`No ${label} found.\n`)
@@ -73,7 +70,7 @@ export class ApiOutput {
   written(summary: string, result: object): void {
     const { context, format, width } = this
     for (const warning of getWriteWarnings(result)) context.warn(warning)
-    if (this.isOldForm || !this.isTable) context.print(renderResult(result, format))
+    if (!this.isTable) context.print(renderResult(result, format))
     else {
       const details = Object.entries(result).filter(
         ([name, value]) =>

@@ -22,7 +22,7 @@ export interface Collection<Item> {
   readonly query?: Query
   /** The property by which commands name an item. */
   readonly id: keyof Item
-  /** Scripts count the columns of old commands, so add new ones at the end. */
+  /** Scripts may count the columns, so add new ones at the end. */
   readonly columns: Readonly<Record<string, keyof Item | ((item: Item) => unknown)>>
   /** The columns that a narrow terminal omits, the most useful one first. */
   readonly optional?: readonly string[]

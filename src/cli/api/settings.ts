@@ -32,7 +32,6 @@ const adminPortFields = {
 
 const OUTPUT_FORMATS = ['table', 'wide', 'json', 'yaml'] as const
 const OUTPUT_HELP = 'Output format. wide is a table with all columns and timestamps.'
-const outputFlag = choice(OUTPUT_FORMATS, { default: 'yaml', help: OUTPUT_HELP })
 
 /** Settings for status commands that query a single node. */
 export const statusConfig = section({
@@ -41,7 +40,7 @@ export const statusConfig = section({
     ifEmpty: 'harmless',
     help: 'Forward the request to the node with this id.',
   }),
-  output: outputFlag,
+  output: choice(OUTPUT_FORMATS, { default: 'yaml', help: OUTPUT_HELP }),
 })
 
 /** Settings for commands that use the admin API, where any node responds for the whole cluster. */
@@ -49,9 +48,6 @@ export const resourceConfig = section({
   ...adminPortFields,
   output: choice(OUTPUT_FORMATS, { default: 'table', help: OUTPUT_HELP }),
 })
-
-/** The same for the old forms of these commands. */
-export const apiConfig = section({ ...adminPortFields, output: outputFlag })
 
 /** The flags of `cluster nodes`. */
 export const nodeFilterFlags = section({
@@ -73,5 +69,5 @@ export type StatusConfig = ConfigOf<typeof statusConfig>
 export type AdminConfig = Omit<ApiConfig, 'output'>
 /** The node to query, and optionally the node it should forward the request to. */
 export type StatusTarget = Omit<StatusConfig, 'output'>
-export type ApiConfig = ConfigOf<typeof apiConfig>
+export type ApiConfig = ConfigOf<typeof resourceConfig>
 export type OutputFormat = StatusConfig['output']

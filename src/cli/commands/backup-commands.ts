@@ -51,7 +51,6 @@ const passphraseFile = path({
 
 const exportCommand = customCommand({
   name: 'backup create',
-  oldName: 'admin export',
   aliases: ['cluster export'],
   arguments: '<file>',
   summary: 'Back up rules, devices, tenants and other run-time state',
@@ -84,7 +83,6 @@ const exportCommand = customCommand({
 
 const importCommand = customCommand({
   name: 'backup restore',
-  oldName: 'admin import',
   aliases: ['cluster import'],
   arguments: '<file>',
   summary: 'Restore a backup of the shared records',
@@ -229,4 +227,4 @@ function sumResults(results: readonly ImportedDocument[]): ImportedDocument {
   }
 }
 
-export const COMMANDS: readonly Command[] = [exportCommand, importCommand].flat()
+export const COMMANDS: readonly Command[] = [exportCommand, importCommand]

@@ -37,7 +37,7 @@ const whoamiCommand = defineCommand({
     const identity = await fetchIdentity(config.connect, login)
     const warning = login && findExpiryWarning(login.read())
     if (warning !== undefined) context.warn(warning)
-    new ApiOutput(context, flags.output, false).details(identity, toIdentityView(identity))
+    new ApiOutput(context, flags.output).details(identity, toIdentityView(identity))
     return ExitCode.ok
   },
 })

@@ -7,7 +7,7 @@ export function withAdminContext<C extends AdminConfig>(invocation: ContextInvoc
   const { config } = invocation
   const login = selectLogin('admin', invocation, config.tls)
   if (login === undefined) {
-    warnIfLoginUnused(invocation, `a command with ${getUrlOverride(invocation) ?? 'its own token'}`)
+    warnIfLoginUnused(invocation)
     return config
   }
   const { url, token, tls } = login
@@ -16,19 +16,16 @@ export function withAdminContext<C extends AdminConfig>(invocation: ContextInvoc
 
 type AdminInvocation = ContextInvocation<AdminConfig>
 
-/** Prints a notice if it matters that a command ignores contexts. Never throws. */
-export function warnIfContextIgnored(invocation: AdminInvocation): void {
-  warnIfLoginUnused(invocation, 'this older form of the command')
-}
-
 /**
  * Prints a notice if a command falls back to the default URL although another one is saved, or
- * calls the saved URL without any token. `cause` names what disabled the login.
+ * calls the saved URL without any token.
  */
-function warnIfLoginUnused(invocation: AdminInvocation, cause: string): void {
+function warnIfLoginUnused(invocation: AdminInvocation): void {
   const { config, context } = invocation
   const { url } = config.server
-  const isDefaultUrl = getUrlOverride(invocation) === undefined
+  const urlOverride = getUrlOverride(invocation)
+  const isDefaultUrl = urlOverride === undefined
+  const cause = `a command with ${urlOverride ?? 'its own token'}`
   const warn = (text: string) => context.warn(`piko: warning: ${text}\n`)
   try {
     const file = readContexts(context.env)

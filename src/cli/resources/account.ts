@@ -16,17 +16,19 @@ const ACCOUNTS = {
   columns: { ACCOUNT: 'account', SUBJECTS: 'subjects', SHARES: 'shares' },
 } as const
 
-export const COMMANDS: readonly Command[] = customCommand({
-  name: 'account list',
-  summary: 'List accounts and their online shares',
-  description:
-    'Piko stores no users, so the list is derived from the open tunnels. To remove a user, run ' +
-    '"piko token revoke --sub <account>".',
-  examples: ['', '-o json'],
-  routes: [TUNNELS.route],
-  run: async ({ api, output }) =>
-    output.list(ACCOUNTS, groupByAccount(await api.list(TUNNELS, { q: '--' }))),
-})
+export const COMMANDS: readonly Command[] = [
+  customCommand({
+    name: 'account list',
+    summary: 'List accounts and their online shares',
+    description:
+      'Piko stores no users, so the list is derived from the open tunnels. To remove a user, run ' +
+      '"piko token revoke --sub <account>".',
+    examples: ['', '-o json'],
+    routes: [TUNNELS.route],
+    run: async ({ api, output }) =>
+      output.list(ACCOUNTS, groupByAccount(await api.list(TUNNELS, { q: '--' }))),
+  }),
+]
 
 function groupByAccount(tunnels: readonly TunnelDocument[]): Account[] {
   const groups = new Map<string, { subjects: Set<string>; shares: Set<string> }>()

@@ -47,12 +47,10 @@ const ONE_CAPTURE = { arguments: '<endpoint>', examples: ['orders'], of: CAPTURE
 
 export const COMMANDS: readonly Command[] = [
   listCommand(CAPTURES, {
-    oldName: 'status captures',
     summary: 'List running and recent captures',
   }),
   listCommand(REQUESTS, {
     ...ONE_CAPTURE,
-    oldName: 'status capture',
     summary: 'Show the requests recorded by a capture',
     description: 'JSON and YAML also include the headers, and any recorded bodies.',
     flags: section({ tenant: filter('Tenant of the endpoint.') }),
@@ -60,7 +58,6 @@ export const COMMANDS: readonly Command[] = [
   writeCommand({
     ...ONE_CAPTURE,
     name: 'capture start',
-    oldName: 'admin capture',
     summary: 'Temporarily record all requests to an endpoint',
     description:
       'All nodes record the requests and their headers, excluding credentials. If ' +
@@ -79,7 +76,6 @@ export const COMMANDS: readonly Command[] = [
   writeCommand({
     ...ONE_CAPTURE,
     name: 'capture stop',
-    oldName: 'admin stop-capture',
     summary: 'Stop a capture early',
     description: 'The recorded requests are kept for an hour.',
     route: 'POST /endpoints/{id}/capture/stop',
@@ -88,10 +84,9 @@ export const COMMANDS: readonly Command[] = [
   writeCommand({
     ...ONE_CAPTURE,
     name: 'capture delete',
-    oldName: 'admin delete-capture',
     summary: 'Delete a capture and its recorded requests',
     description: 'A running capture is stopped first.',
     route: 'DELETE /endpoints/{id}/capture',
     done: 'capture of %s deleted',
   }),
-].flat()
+]

@@ -33,13 +33,11 @@ const ONE_CERTIFICATE = {
 
 export const COMMANDS: readonly Command[] = [
   listCommand(CERTIFICATES, {
-    oldName: 'status certificates',
     summary: 'List automatic certificates and their order status',
   }),
   writeCommand({
     ...ONE_CERTIFICATE,
     name: 'certificate renew',
-    oldName: 'admin certificate renew',
     summary: 'Renew an automatic certificate now, with a new key',
     description:
       'Ignores any retry backoff, and warns about CA rate limits that the order may hit. ' +
@@ -51,7 +49,6 @@ export const COMMANDS: readonly Command[] = [
   writeCommand({
     ...ONE_CERTIFICATE,
     name: 'certificate revoke',
-    oldName: 'admin certificate revoke',
     summary: 'Revoke and replace an automatic certificate',
     description:
       'The CA revokes the certificate permanently. It stays in use until its replacement, ' +
@@ -67,7 +64,6 @@ export const COMMANDS: readonly Command[] = [
   }),
   writeCommand({
     name: 'certificate rotate-account',
-    oldName: 'admin certificate new-account',
     summary: 'Register a new account with the CA',
     description:
       'Use this if the account key has leaked. Existing certificates stay in use, and failed ' +
@@ -76,4 +72,4 @@ export const COMMANDS: readonly Command[] = [
     route: 'POST /acme/account',
     done: 'account registered',
   }),
-].flat()
+]

@@ -46,7 +46,6 @@ export const COMMANDS: readonly Command[] = [
   }),
   customCommand({
     name: 'cluster members',
-    oldName: 'status members',
     summary: 'List the nodes that count toward quorum',
     description:
       'If state_url is not set, the cluster needs a quorum to enroll, approve or clear agents, ' +
@@ -73,7 +72,6 @@ export const COMMANDS: readonly Command[] = [
   }),
   writeCommand({
     name: 'cluster forget-members',
-    oldName: 'admin forget-members',
     summary: 'Remove permanently lost nodes from the quorum',
     description:
       'Makes the reachable nodes the only voting members, so they can enroll agents again. ' +
@@ -86,4 +84,4 @@ export const COMMANDS: readonly Command[] = [
         ? 'nothing was forgotten: all voters respond'
         : 'absent voters forgotten',
   }),
-].flat()
+]

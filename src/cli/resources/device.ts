@@ -63,7 +63,6 @@ const ONE_DEVICE = { arguments: '<name>', examples: ['pump-17'], of: DEVICES, ..
 
 export const COMMANDS: readonly Command[] = [
   listCommand(DEVICES, {
-    oldName: 'status agents',
     summary: 'List devices: the agents that the cluster knows',
     description:
       'A device without a connection is "gone", and a revoked one is "removed". ' +
@@ -99,7 +98,6 @@ export const COMMANDS: readonly Command[] = [
   writeCommand({
     ...ONE_DEVICE,
     name: 'device approve',
-    oldName: 'admin agent approve',
     summary: 'Approve a pending device',
     description:
       'An agent can be pending approval because it is new, it was re-imaged, or the cluster ' +
@@ -120,7 +118,6 @@ export const COMMANDS: readonly Command[] = [
   writeCommand({
     ...ONE_DEVICE,
     name: 'device update',
-    oldName: 'admin agent change',
     summary: 'Change the labels or endpoints of a device',
     description:
       "Each flag replaces the existing list. Within 2 s, all nodes close the agent's tunnels " +
@@ -148,7 +145,6 @@ export const COMMANDS: readonly Command[] = [
   writeCommand({
     ...ONE_DEVICE,
     name: 'device revoke',
-    oldName: 'admin agent remove',
     summary: "Revoke an enrolled device's access",
     description:
       'Within 2 s, all nodes close its tunnels, and its state becomes "removed". Its name and' +
@@ -159,7 +155,6 @@ export const COMMANDS: readonly Command[] = [
   writeCommand({
     ...ONE_DEVICE,
     name: 'device delete',
-    oldName: 'admin agent clear',
     summary: "Delete a device's enrollment and free its name",
     description:
       'The name and key pair can then enroll again. If the device was lost, delete its join ' +
@@ -168,4 +163,4 @@ export const COMMANDS: readonly Command[] = [
     done: (result) =>
       'warnings' in result ? 'device %s revoked, but not deleted' : 'device %s deleted',
   }),
-].flat()
+]

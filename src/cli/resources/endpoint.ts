@@ -114,7 +114,6 @@ type EndpointInvocation = ApiInvocation<typeof IN_TENANT.flags>
 export const COMMANDS: readonly Command[] = [
   customCommand({
     name: ENDPOINTS.command,
-    oldName: 'status endpoints',
     summary: 'List endpoints and their recent errors',
     description:
       'The counts cover the last 15 minutes. FAILED is the sum of the outcomes service error, ' +
@@ -140,7 +139,6 @@ export const COMMANDS: readonly Command[] = [
       output.list(BLOCKS, (await api.list(BLOCKS)).filter(isMatch))
     },
   }),
-  listCommand(BLOCKS, { oldName: 'status blocks', summary: 'List blocked endpoints' }),
   customCommand({
     name: 'endpoint get',
     arguments: '<endpoint>',
@@ -158,7 +156,6 @@ export const COMMANDS: readonly Command[] = [
   }),
   writeCommand({
     name: 'endpoint block',
-    oldName: 'admin block',
     arguments: '<endpoint>',
     summary: 'Temporarily block an endpoint',
     description:
@@ -181,7 +178,6 @@ export const COMMANDS: readonly Command[] = [
   }),
   writeCommand({
     name: 'endpoint unblock',
-    oldName: 'admin unblock',
     arguments: '<endpoint>',
     summary: 'Unblock an endpoint',
     description: "The endpoint's agents reconnect within 10 s.",
@@ -191,7 +187,7 @@ export const COMMANDS: readonly Command[] = [
     route: 'DELETE /endpoints/{id}/block',
     done: 'endpoint %s unblocked',
   }),
-].flat()
+]
 
 /** Warns of a likely typo. A write is still valid for an endpoint that has yet to connect. */
 export async function warnIfUnknownEndpoint(invocation: EndpointInvocation): Promise<void> {

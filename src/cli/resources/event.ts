@@ -51,41 +51,41 @@ const eventFlags = section({
   }),
 })
 
-export const COMMANDS: readonly Command[] = customCommand({
-  name: EVENTS.command,
-  oldName: 'status events',
-  summary: 'List recent events, including who changed what',
-  description:
-    'With --watch, new events follow, one per line in JSON. If the node stops, the command ' +
-    'reconnects without missing events.',
-  examples: ['', '--types admin.action', "--watch --types 'endpoint.*,node.*'"],
-  flags: eventFlags,
-  routes: [EVENTS.route, 'GET /events'],
-  async run(invocation) {
-    const { types, tenant, subject, last, watch } = invocation.flags
-    // Also with --watch, so that an unreachable node fails with a clear error.
-    const events = await fetchEvents(invocation, {
-      types: types.join(','),
-      tenant,
-      subject,
-      limit: String(last || 1),
-    })
-    if (!watch && !invocation.isOldForm && last > 0 && events.length === last)
-      invocation.context.warn(`piko: showing the last ${last} events; raise --last for more\n`)
-    if (watch) await watchEvents(invocation)
-    else invocation.output.list(EVENTS, last === 0 ? [] : events)
-  },
-})
+export const COMMANDS: readonly Command[] = [
+  customCommand({
+    name: EVENTS.command,
+    summary: 'List recent events, including who changed what',
+    description:
+      'With --watch, new events follow, one per line in JSON. If the node stops, the command ' +
+      'reconnects without missing events.',
+    examples: ['', '--types admin.action', "--watch --types 'endpoint.*,node.*'"],
+    flags: eventFlags,
+    routes: [EVENTS.route, 'GET /events'],
+    async run(invocation) {
+      const { types, tenant, subject, last, watch } = invocation.flags
+      // Also with --watch, so that an unreachable node fails with a clear error.
+      const events = await fetchEvents(invocation, {
+        types: types.join(','),
+        tenant,
+        subject,
+        limit: String(last || 1),
+      })
+      if (!watch && last > 0 && events.length === last)
+        invocation.context.warn(`piko: showing the last ${last} events; raise --last for more\n`)
+      if (watch) await watchEvents(invocation)
+      else invocation.output.list(EVENTS, last === 0 ? [] : events)
+    },
+  }),
+]
 
 /** Fetches recent events, and prints where they start, since older ones may have been lost. */
 export async function fetchEvents(
-  { api, context, isOldForm }: Pick<ApiInvocation, 'api' | 'context' | 'isOldForm'>,
+  { api, context }: Pick<ApiInvocation, 'api' | 'context'>,
   query: Query,
 ): Promise<readonly PikoEvent[]> {
   const { events, since } = await api.call<{ events: PikoEvent[]; since?: string }>(EVENTS.route, {
     query,
   })
-  if (isOldForm) return events
   const start = since === undefined ? 'only recent events' : `the events since ${since}`
   context.warn(
     `piko: the node remembers ${start}\n` +
@@ -99,7 +99,6 @@ async function watchEvents({
   context,
   output,
   flags,
-  isOldForm,
 }: ApiInvocation<typeof eventFlags>): Promise<void> {
   const events = followEvents(new AdminClient(toAdminTarget(config)), {
     types: flags.types,
@@ -112,7 +111,6 @@ async function watchEvents({
     const cells = values.map((value, i) => formatCell(value).padEnd(STREAM_WIDTHS[i] ?? 0))
     context.print(`${cells.join('   ').trimEnd()}\n`)
   }
-  if (isOldForm && config.output === 'yaml') context.print('events:\n')
   if (output.isTable && output.width === undefined) printCells(Object.keys(EVENTS.columns))
   await output.stream(events, (event) => {
     const cells = [event.type, event.subject, event.tenant_id, event.node_id, formatData(event)]

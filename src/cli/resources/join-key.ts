@@ -58,7 +58,6 @@ const JOIN_KEYS: Collection<JoinKeysDocument['join_keys'][number]> = {
 export const COMMANDS: readonly Command[] = [
   customCommand({
     name: 'join-key create',
-    oldName: 'admin join-key create',
     summary: 'Create a key with which devices enroll',
     description:
       'Prints the key, which cannot be retrieved later, to stdout, and the commands that ' +
@@ -121,7 +120,7 @@ export const COMMANDS: readonly Command[] = [
       }),
     }),
     routes: ['POST /join-keys'],
-    async run({ api, output, context, config, isOldForm, flags }) {
+    async run({ api, output, context, config, flags }) {
       const { expiresInMs, labels, shared, reenroll, for: target, allow, image, ...rest } = flags
       const { updateKey, updateGroup, ...options } = rest
       checkTarget(flags)
@@ -135,13 +134,11 @@ export const COMMANDS: readonly Command[] = [
         labels: Object.fromEntries(labels),
       }
       const created = await api.call<CreatedJoinKeyDocument>('POST /join-keys', { body })
-      if (output.isTable || (isOldForm && config.output === 'yaml'))
-        context.print(`${created.key}\n`)
+      if (output.isTable) context.print(`${created.key}\n`)
       else output.details(created)
       for (const warning of getWriteWarnings(created)) context.warn(warning)
       for (const entry of allow.filter((item) => getAllowEntryExpiry(item) <= Date.now()))
         context.warn(`warning: the allowlist entry ${entry} has already expired\n`)
-      if (isOldForm && target === 'vm' && allow.length === 0 && updateKey === '') return
       const [commands, takenNames] = await Promise.all([
         fetchClientCommands(api, config.server.url),
         fetchTakenNames(api, created),
@@ -152,7 +149,6 @@ export const COMMANDS: readonly Command[] = [
     },
   }),
   listCommand(JOIN_KEYS, {
-    oldName: 'admin join-key list',
     summary: 'List join keys and their usage',
     description: 'The newest keys come first. Their secrets are not shown.',
     examples: ['', '--tenant acme'],
@@ -161,7 +157,6 @@ export const COMMANDS: readonly Command[] = [
   }),
   writeCommand({
     name: 'join-key delete',
-    oldName: 'admin join-key delete',
     arguments: '<id>',
     toJoinKeyId,
     summary: 'Delete a join key',
@@ -172,12 +167,12 @@ export const COMMANDS: readonly Command[] = [
     of: JOIN_KEYS,
     route: 'DELETE /join-keys/{id}',
     done: 'join key deleted',
-    async after({ id, context, isOldForm }) {
+    async after({ id, context }) {
       const command = `piko device list --search ${id}`
-      if (!isOldForm) context.warn(`# Its devices keep their access. To list them:\n${command}\n`)
+      context.warn(`# Its devices keep their access. To list them:\n${command}\n`)
     },
   }),
-].flat()
+]
 
 /** Derives the ID from a key. Text that may be most of a key is neither sent nor repeated. */
 function toJoinKeyId(argument: string): string {

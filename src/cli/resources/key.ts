@@ -86,4 +86,4 @@ export const COMMANDS: readonly Command[] = [
       output.written(`key ${JSON.stringify(id)} restored`, result)
     },
   }),
-].flat()
+]

@@ -48,4 +48,4 @@ export const COMMANDS: readonly Command[] = [
       output.written('ban lifted', result)
     },
   }),
-].flat()
+]

@@ -92,4 +92,4 @@ export const COMMANDS: readonly Command[] = [
     route: 'DELETE /listeners/{id}/share',
     done: 'listener %s reset',
   }),
-].flat()
+]

@@ -80,7 +80,6 @@ export const COMMANDS: readonly Command[] = [
   writeCommand({
     ...ONE_NODE,
     name: 'node drain',
-    oldName: 'admin drain',
     summary: 'Drain a node before maintenance',
     description:
       'The node reports itself as not ready, so load balancers route around it, and its ' +
@@ -92,7 +91,6 @@ export const COMMANDS: readonly Command[] = [
   writeCommand({
     ...ONE_NODE,
     name: 'node undrain',
-    oldName: 'admin undrain',
     summary: 'Return a drained node to service',
     description: 'The node becomes ready again and accepts tunnels. A restart has the same effect.',
     route: 'DELETE /nodes/{id}/drain',
@@ -101,7 +99,6 @@ export const COMMANDS: readonly Command[] = [
   writeCommand({
     ...ONE_NODE,
     name: 'node rebalance',
-    oldName: 'admin rebalance',
     summary: "Move a node's excess tunnels to other nodes",
     description:
       'If the node has more tunnels than the cluster average, asks agents to move the excess ' +
@@ -110,7 +107,7 @@ export const COMMANDS: readonly Command[] = [
     route: 'POST /nodes/{id}/rebalance',
     done: 'node %s is rebalancing',
   }),
-].flat()
+]
 
 export function formatNodeStatus({ status, report }: NodeDocument): string {
   return report?.draining === true ? 'draining' : status

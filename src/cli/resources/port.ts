@@ -28,7 +28,6 @@ const PORTS: Collection<PortDocument> = {
 
 export const COMMANDS: readonly Command[] = [
   listCommand(PORTS, {
-    oldName: 'status ports',
     summary: 'List the TCP ports that forward to endpoints',
     description: "The list includes the ports in the queried node's configuration.",
     flags: section({ endpoint: endpointFilter, tenant: tenantFilter }),
@@ -36,7 +35,6 @@ export const COMMANDS: readonly Command[] = [
   }),
   writeCommand({
     name: 'port open',
-    oldName: 'admin port open',
     arguments: '<endpoint>',
     action: 'open a port',
     summary: 'Open a TCP port for an endpoint, for clients such as ssh',
@@ -71,7 +69,6 @@ export const COMMANDS: readonly Command[] = [
   }),
   writeCommand({
     name: 'port close',
-    oldName: 'admin port close',
     arguments: '<port>',
     summary: 'Close a TCP port and its connections',
     description: 'Its number is not reused for an hour.',
@@ -80,4 +77,4 @@ export const COMMANDS: readonly Command[] = [
     route: 'DELETE /ports/{port}',
     done: 'port %s closed',
   }),
-].flat()
+]

@@ -11,8 +11,9 @@ export const PROBLEMS: Collection<ProblemDocument> = {
   columns: { NODE: 'node_id', CODE: 'code', SINCE: 'since', PROBLEM: 'text', REMEDY: 'remedy' },
 }
 
-export const COMMANDS: readonly Command[] = listCommand(PROBLEMS, {
-  oldName: 'status problems',
-  summary: "List the nodes' current problems and their remedies",
-  description: 'To get a non-zero exit code on errors, use "piko server doctor" instead.',
-})
+export const COMMANDS: readonly Command[] = [
+  listCommand(PROBLEMS, {
+    summary: "List the nodes' current problems and their remedies",
+    description: 'To get a non-zero exit code on errors, use "piko server doctor" instead.',
+  }),
+]

@@ -123,7 +123,7 @@ export const COMMANDS: readonly Command[] = [
       )
     },
   }),
-].flat()
+]
 
 async function publish(invocation: ApiInvocation): Promise<void> {
   const signature = readSignature(invocation.id)

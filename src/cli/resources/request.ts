@@ -23,33 +23,35 @@ const requestFlags = section({
   recent: flag({ help: 'First show a sample of the requests of the last 15 minutes.' }),
 })
 
-export const COMMANDS: readonly Command[] = customCommand({
-  name: 'request watch',
-  arguments: '[<endpoint>]',
-  summary: 'Show requests as they complete',
-  description: 'Shows up to 50 requests per second, one per line in JSON.',
-  examples: ['', 'orders --status 5xx', 'orders --recent --outcome denied'],
-  flags: requestFlags,
-  routes: ['GET /requests'],
-  async run(invocation) {
-    const { api, output } = invocation
-    // An ordinary call first, whose errors explain a wrong URL or token.
-    await api.call('GET /cluster').catch(ignoreUnavailable)
-    await output.stream(readRequests(invocation), (request) => {
-      const { time, method, path, outcome, reason } = request
-      const fields = [
-        formatStatus(request),
-        request.endpoint_id,
-        request.tenant_id && `(tenant ${request.tenant_id})`,
-        `${method} ${path}`,
-        `${Math.round(request.duration_ms)}ms`,
-        outcome && formatOutcome(outcome),
-        reason,
-      ]
-      output.line(formatClock(time), fields.filter(Boolean).join('  '))
-    })
-  },
-})
+export const COMMANDS: readonly Command[] = [
+  customCommand({
+    name: 'request watch',
+    arguments: '[<endpoint>]',
+    summary: 'Show requests as they complete',
+    description: 'Shows up to 50 requests per second, one per line in JSON.',
+    examples: ['', 'orders --status 5xx', 'orders --recent --outcome denied'],
+    flags: requestFlags,
+    routes: ['GET /requests'],
+    async run(invocation) {
+      const { api, output } = invocation
+      // An ordinary call first, whose errors explain a wrong URL or token.
+      await api.call('GET /cluster').catch(ignoreUnavailable)
+      await output.stream(readRequests(invocation), (request) => {
+        const { time, method, path, outcome, reason } = request
+        const fields = [
+          formatStatus(request),
+          request.endpoint_id,
+          request.tenant_id && `(tenant ${request.tenant_id})`,
+          `${method} ${path}`,
+          `${Math.round(request.duration_ms)}ms`,
+          outcome && formatOutcome(outcome),
+          reason,
+        ]
+        output.line(formatClock(time), fields.filter(Boolean).join('  '))
+      })
+    },
+  }),
+]
 
 async function* readRequests({
   config,

@@ -95,13 +95,13 @@ export const COMMANDS: readonly Command[] = [
     route: 'DELETE /rollouts/{group}',
     done: 'rollout %s deleted',
   }),
-].flat()
+]
 
 function actionCommand(
   verb: string,
   done: string,
   help: { readonly summary: string; readonly description?: string },
-): ApiCommand[] {
+): ApiCommand {
   const route: Route = `POST /rollouts/{group}/${verb}`
   return customCommand({
     ...GROUP_ARGUMENT,

@@ -14,7 +14,7 @@ export const WRITE_FLAGS = {
 
 /** Sets, updates or deletes a rule, and reports the effect. Nodes up to 0.4.0 report none. */
 export async function writeRule(
-  { api, output, context, flags, id: name, isOldForm }: ApiInvocation<Section<typeof WRITE_FLAGS>>,
+  { api, output, context, flags, id: name }: ApiInvocation<Section<typeof WRITE_FLAGS>>,
   method: 'PUT' | 'PATCH' | 'DELETE',
   body?: Record<string, unknown>,
 ): Promise<void> {
@@ -34,7 +34,7 @@ export async function writeRule(
     context.warn('piko: dry run: nothing was changed\n')
     return report(effect)
   }
-  const preview = isOldForm || flags.yes ? undefined : (await send(true)).effect
+  const preview = flags.yes ? undefined : (await send(true)).effect
   const mustConfirm =
     preview?.widens === true &&
     (method === 'DELETE' || preview.truncated || preview.overrides.some(({ stricter }) => stricter))
@@ -47,9 +47,6 @@ export async function writeRule(
   const { effect, ...result } = await send(false)
   const action = effect?.action ?? (method === 'DELETE' ? 'deleted' : 'set')
   const admits = effect?.admits === undefined ? '' : `: it admits ${effect.admits}`
-  output.written(
-    `rule ${JSON.stringify(name)} ${action}${admits}`,
-    isOldForm ? result : { ...result, effect },
-  )
+  output.written(`rule ${JSON.stringify(name)} ${action}${admits}`, { ...result, effect })
   if (!mustConfirm) report(effect)
 }

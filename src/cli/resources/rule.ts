@@ -74,7 +74,6 @@ const ONE_RULE = { arguments: '<name>', examples: ['www'], of: RULES }
 
 export const COMMANDS: readonly Command[] = [
   listCommand(RULES, {
-    oldName: 'status access',
     summary: 'List access rules',
     description:
       'The first rule that matches decides. Rules from the configuration file have no name.',
@@ -101,7 +100,6 @@ export const COMMANDS: readonly Command[] = [
   customCommand({
     ...ONE_RULE,
     name: 'rule set',
-    oldName: 'admin set-rule',
     summary: 'Create or replace a rule: public, token, login or password',
     description:
       'Rules from the configuration file are evaluated first, then these in name order. ' +
@@ -136,7 +134,6 @@ export const COMMANDS: readonly Command[] = [
   customCommand({
     ...ONE_RULE,
     name: 'rule delete',
-    oldName: 'admin delete-rule',
     summary: 'Delete an access rule',
     description: 'Its requests then fall through to later rules, or to proxy.auth.',
     flags: section(WRITE_FLAGS),
@@ -145,7 +142,6 @@ export const COMMANDS: readonly Command[] = [
   }),
   customCommand({
     name: 'rule explain',
-    oldName: 'access explain',
     arguments: '<url>',
     action: 'explain the URL',
     summary: 'Show which access rule applies to a URL, and why',
@@ -158,32 +154,19 @@ export const COMMANDS: readonly Command[] = [
       tenant: filter("Tenant of the request, if the URL's host does not imply one."),
     }),
     routes: ['GET /access/explain'],
-    async run({ api, output, flags, id, isOldForm }) {
+    async run({ api, output, flags, id }) {
       // Strip the share link token: it is a secret, and rules ignore the query anyway.
       const url = id.replace(new RegExp(`[?&]${SHARE_LINK_PARAMETER}=.*`), '')
       const result = await api.call<ExplanationDocument>('GET /access/explain', {
         query: { url, ...flags },
       })
-      if (!isOldForm) {
-        const rules = result.rules.map(({ number, name, path, admits }) => ({
-          rule: number,
-          name,
-          path,
-          admits,
-        }))
-        return output.details(result, { ...result, rules })
-      }
-      const paths =
-        result.host_path !== undefined &&
-        ({ 'HOST PATH': 'host_path', 'SERVICE GETS': 'path' } as const)
-      const columns = {
-        ENDPOINT: 'endpoint_id',
-        ...paths,
-        ADMITS: 'admits',
-        RULES: 'applied',
-        WHY: 'why',
-      } as const
-      output.list<ExplanationDocument>({ key: 'rules', columns }, [result], result)
+      const rules = result.rules.map(({ number, name, path, admits }) => ({
+        rule: number,
+        name,
+        path,
+        admits,
+      }))
+      output.details(result, { ...result, rules })
     },
   }),
   customCommand({
@@ -206,4 +189,4 @@ export const COMMANDS: readonly Command[] = [
       )
     },
   }),
-].flat()
+]

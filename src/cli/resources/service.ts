@@ -71,7 +71,6 @@ const SET_SERVICE = {
 
 export const COMMANDS: readonly Command[] = [
   listCommand(SERVICES, {
-    oldName: 'status services',
     summary: 'List network services',
     description: 'A service is online while an agent in its network can reach its target.',
     examples: ['', '--via site-a'],
@@ -80,7 +79,6 @@ export const COMMANDS: readonly Command[] = [
   }),
   customCommand({
     name: 'service create',
-    oldName: 'admin service create',
     arguments: '<endpoint>',
     summary: "Expose a target in an agent's network as an endpoint",
     description:
@@ -118,7 +116,6 @@ export const COMMANDS: readonly Command[] = [
   }),
   writeCommand({
     name: 'service delete',
-    oldName: 'admin service delete',
     arguments: '<endpoint>',
     summary: 'Delete a network service',
     description: 'Its open connections are closed.',
@@ -128,7 +125,7 @@ export const COMMANDS: readonly Command[] = [
     route: 'DELETE /services/{id}',
     done: 'service %s deleted',
   }),
-].flat()
+]
 
 function toSettings(flags: ConfigOf<typeof serviceFlags>): Record<string, unknown> {
   const { via, target, protocol, host, serverName, rootCas, insecureSkipVerify } = flags

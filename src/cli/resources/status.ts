@@ -28,18 +28,20 @@ const TITLE_WIDTH = 11
 /** What expires, and when. */
 type Expiry = readonly [name: string, expiresAt: string | undefined]
 
-export const COMMANDS: readonly Command[] = customCommand({
-  name: 'status',
-  summary: "Show the cluster's health",
-  description:
-    'Summarizes the nodes, the request outcomes of the last 15 minutes, ' +
-    'failing endpoints, problems, and the certificates and tokens ' +
-    'that expire within 14 days. To get a non-zero exit code on errors, use "piko server ' +
-    'doctor".',
-  examples: ['', '-o json'],
-  routes: ['GET /cluster'],
-  run: showStatus,
-})
+export const COMMANDS: readonly Command[] = [
+  customCommand({
+    name: 'status',
+    summary: "Show the cluster's health",
+    description:
+      'Summarizes the nodes, the request outcomes of the last 15 minutes, ' +
+      'failing endpoints, problems, and the certificates and tokens ' +
+      'that expire within 14 days. To get a non-zero exit code on errors, use "piko server ' +
+      'doctor".',
+    examples: ['', '-o json'],
+    routes: ['GET /cluster'],
+    run: showStatus,
+  }),
+]
 
 async function showStatus({ api, config, output }: ApiInvocation): Promise<void> {
   const { endpoints, tunnels, version } = await api.call<ClusterDocument>('GET /cluster')

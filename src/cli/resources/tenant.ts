@@ -138,7 +138,7 @@ export const COMMANDS: readonly Command[] = [
     route: 'DELETE /tenants/{id}',
     done: 'tenant %s deleted',
   }),
-].flat()
+]
 
 function toSettings({ file, ...flags }: ConfigOf<typeof tenantFlags>): Record<string, unknown> {
   const fromFlags = toRequestBody(settings, flags)

@@ -45,7 +45,6 @@ export const ISSUED_BEFORE_FLAG = text({
 export const COMMANDS: readonly Command[] = [
   writeCommand({
     name: 'token revoke',
-    oldName: 'admin revoke',
     summary: 'Revoke a token, or all tokens of a subject',
     description:
       'Within 2 s, all nodes reject the tokens on every port. They also close the tunnels, ' +
@@ -94,7 +93,6 @@ export const COMMANDS: readonly Command[] = [
   }),
   writeCommand({
     name: 'token restore',
-    oldName: 'admin unrevoke',
     arguments: '<revocation>',
     summary: 'Undo a revocation',
     description: 'The tokens become valid again until they expire.',
@@ -104,13 +102,12 @@ export const COMMANDS: readonly Command[] = [
     done: 'revocation %s undone',
   }),
   listCommand(REVOCATIONS, {
-    oldName: 'status revocations',
     summary: 'List revoked tokens',
     description: 'Tokens are signed offline, so nodes have no list of the valid ones.',
     examples: ['--revoked'],
     flags: section({ revoked: flag({ help: 'List revocations, which is also the default.' }) }),
   }),
-].flat()
+]
 
 /** A revoked account's shares stay online on an older node, or with someone else's token. */
 async function findRemainingSharesWarning(

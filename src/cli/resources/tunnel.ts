@@ -43,7 +43,6 @@ export const TUNNELS: Collection<TunnelDocument> = {
 
 export const COMMANDS: readonly Command[] = [
   listCommand(TUNNELS, {
-    oldName: 'status tunnels',
     summary: 'List tunnels and their agents',
     description:
       "--search matches names, addresses, endpoints, labels (region=eu), and the token's " +
@@ -67,7 +66,6 @@ export const COMMANDS: readonly Command[] = [
   }),
   writeCommand({
     name: 'tunnel disconnect',
-    oldName: 'admin disconnect',
     arguments: '<tunnel>',
     summary: 'Ask an agent to close a tunnel',
     description:
@@ -79,4 +77,4 @@ export const COMMANDS: readonly Command[] = [
     route: 'POST /tunnels/{id}/disconnect',
     done: 'tunnel %s asked to reconnect',
   }),
-].flat()
+]

@@ -117,7 +117,7 @@ test('an invalid stored access rule denies all requests to its endpoints, and is
   expect(await invalid()).toMatchObject([
     { name: 'old', admits: 'nobody', invalid: expect.stringContaining('not be a list') },
   ])
-  const listed = await runPiko(`status access --output table ${atNode(node)}`)
+  const listed = await runPiko(`rule list --output table ${atNode(node)}`)
   expect(listed.stdout).toContain('because the rule is invalid')
   const doctor = await runPiko(`server doctor ${atNode(node)}`)
   expect([doctor.code, doctor.stdout]).toEqual([1, expect.stringContaining('old is invalid')])

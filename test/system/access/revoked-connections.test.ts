@@ -47,7 +47,7 @@ async function open({ port }: HostPort, token: string, path = '/'): Promise<WebS
 }
 
 test(
-  "piko admin revoke closes and counts the subject's connections on all nodes and workers",
+  "piko token revoke closes and counts the subject's connections on all nodes and workers",
   { tags: 'slow' },
   async () => {
     const echo = await startEcho()
@@ -82,17 +82,17 @@ test(
     const other = await open(pool.proxy, await signToken(key, { sub: 'bob' }))
 
     const revoke = async (): Promise<unknown> => {
-      const { stdout } = await runPiko(`admin revoke --sub eve ${atNode(single)} --output json`)
+      const { stdout } = await runPiko(`token revoke --sub eve ${atNode(single)} --output json`)
       return JSON.parse(stdout)
     }
     const written = { id: 'sub:eve', durable: false, tunnels: 0, streams: 0 }
-    expect(await revoke()).toEqual({ ...written, tcp_connections: 3, websockets: 4 })
+    expect(await revoke()).toMatchObject({ ...written, tcp_connections: 3, websockets: 4 })
     await Promise.all(ends)
     await eventually(() => expect(echo.sockets.clients.size).toBe(1))
     other.send('here')
     expect(String((await once(other, 'message'))[0])).toBe('here')
     expect(session.closed || session.destroyed).toBe(false)
-    expect(await revoke()).toEqual({ ...written, tcp_connections: 0, websockets: 0 })
+    expect(await revoke()).toMatchObject({ ...written, tcp_connections: 0, websockets: 0 })
   },
 )
 

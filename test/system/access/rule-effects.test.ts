@@ -12,7 +12,7 @@ async function start(proxy) {
   const api = new ApiClient(node)
   return {
     api,
-    admin: async (line) => runPiko(`admin ${line} ${atNode(node)}`),
+    rule: async (line) => runPiko(`rule ${line} --yes ${atNode(node)}`),
     codes: async () =>
       (await api.get('listProblems')).problems
         .map(({ code }) => code)
@@ -22,41 +22,41 @@ async function start(proxy) {
 }
 
 test('the CLI warns when a write or its dry run widens access', async () => {
-  const { api, admin, codes } = await start({ auth: { hmac_secret_key: 'k'.repeat(32) } })
-  const first = await admin('set-rule payroll --endpoint dev-payroll --allow token')
+  const { api, rule, codes } = await start({ auth: { hmac_secret_key: 'k'.repeat(32) } })
+  const first = await rule('set payroll --endpoint dev-payroll --allow token')
   expect(first.stderr).not.toContain('WARNING')
-  const line = 'set-rule dev --endpoint dev-* --allow public'
+  const line = 'set dev --endpoint dev-* --allow public'
   const warning = /WARNING: rule "dev".*rule "payroll".*sorts after "payroll"/s
 
-  const dryRun = await admin(`${line} --dry-run --output json`)
+  const dryRun = await rule(`${line} --dry-run --output json`)
   expect(dryRun.stderr).toMatch(warning)
   expect(JSON.parse(dryRun.stdout).effect).toMatchObject({
     widens: true,
     overrides: [{ name: 'payroll', stricter: true }],
     problems: [{ code: 'rule-unreachable' }],
   })
-  expect((await admin('delete-rule payroll --dry-run')).code).toBe(0)
+  expect((await rule('delete payroll --dry-run')).code).toBe(0)
   expect((await api.get('listAccessRules')).rules).toMatchObject([{ name: 'payroll' }])
 
-  expect(await admin(line)).toEqual({
+  expect(await rule(line)).toEqual({
     code: 0,
-    stdout: 'name: dev\ndurable: false\n',
+    stdout: expect.stringContaining('rule "dev" created'),
     stderr: expect.stringMatching(warning),
   })
   expect(await codes()).toEqual(['rule-unreachable'])
 
-  expect((await admin('delete-rule dev')).stderr).not.toContain('WARNING')
-  const renamed = await admin('set-rule z-dev --endpoint dev-* --allow public')
+  expect((await rule('delete dev')).stderr).not.toContain('WARNING')
+  const renamed = await rule('set z-dev --endpoint dev-* --allow public')
   expect(renamed.stderr).toContain('partly overridden by rule "payroll"')
   expect(renamed.stderr).not.toContain('WARNING')
   expect(await codes()).toEqual([])
 
   for (const [write, expected] of [
-    ['set-rule payroll --endpoint dev-payroll --allow public --dry-run', /changes allow.*WARNING/s],
-    ['set-rule payroll --endpoint other --allow token --dry-run', /WARNING.*"payroll".*"z-dev"/s],
-    ['delete-rule payroll', /WARNING.*"payroll".*"z-dev"/s],
+    ['set payroll --endpoint dev-payroll --allow public --dry-run', /changes allow.*WARNING/s],
+    ['set payroll --endpoint other --allow token --dry-run', /WARNING.*"payroll".*"z-dev"/s],
+    ['delete payroll', /WARNING.*"payroll".*"z-dev"/s],
   ]) {
-    expect((await admin(write)).stderr).toMatch(expected)
+    expect((await rule(write)).stderr).toMatch(expected)
   }
 })
 
@@ -112,7 +112,7 @@ test('config check and the problem list report ineffective rules until they are 
     'no users',
   )
 
-  const { admin, codes } = await start(proxy)
+  const { rule, codes } = await start(proxy)
   expect(await codes()).toEqual([
     'port-allowlist-bypassed',
     'rule-path-stripped',
@@ -121,16 +121,16 @@ test('config check and the problem list report ineffective rules until they are 
   ])
   writeFileSync(users, HTPASSWD.ann)
   await expect.poll(codes).not.toContain('users-file-unusable')
-  await admin('set-rule db --endpoint db --allow public --networks 10.0.0.0/8')
-  await admin('set-rule api --endpoint api --path /admin')
+  await rule('set db --endpoint db --allow public --networks 10.0.0.0/8')
+  await rule('set api --endpoint api --path /admin')
   expect(await codes()).toEqual(['rule-unreachable'])
 
   for (const [write, text] of [
-    ['delete-rule db', 'anyone can reach'],
-    ['set-rule x --endpoint api --path /api/x', '/api is stripped'],
-    [`set-rule y --endpoint y --allow basic --users-file ${users}.gone`, 'cannot be read'],
+    ['delete db', 'anyone can reach'],
+    ['set x --endpoint api --path /api/x', '/api is stripped'],
+    [`set y --endpoint y --allow basic --users-file ${users}.gone`, 'cannot be read'],
   ]) {
-    expect((await admin(write)).stderr).toContain(text)
+    expect((await rule(write)).stderr).toContain(text)
   }
   expect(await codes()).toContain('users-file-unusable')
 })

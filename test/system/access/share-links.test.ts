@@ -295,7 +295,7 @@ test('share links: endpoints at different paths of one host have separate sessio
   ])
 })
 
-test('share links: token create prints a link, which token inspect and access explain accept', async () => {
+test('share links: token create prints a link, which token inspect and rule explain accept', async () => {
   const { node, proxy } = await startFixture()
   const create = async (flags) => runPiko(`token create --key ${key.verifier} ${flags}`)
   const link = (await create(`--connect shop --link https://${HOST}/a?b=%2B#c`)).stdout.trim()
@@ -305,7 +305,7 @@ test('share links: token create prints a link, which token inspect and access ex
     state: 'current',
     claims: { piko: { connect: 'shop', link: HOST } },
   })
-  const explained = await runPiko(`access explain ${link} ${atNode(node)}`)
+  const explained = await runPiko(`rule explain ${link} ${atNode(node)}`)
   expect(explained.stdout).toContain('callers with a token or a link')
   expect(explained.stdout).not.toContain('piko-link')
   for (const flags of [

@@ -33,7 +33,7 @@ test('the log, the events and the CLI show who changed a rule, and how', async (
   ])
   const url = `http://127.0.0.1:${node.addresses.admin.port}`
   const { stdout } = await runPiko(
-    `status events --subject payroll --output table --server.url=${url}`,
+    `event list --subject payroll --output table --server.url=${url}`,
   )
   expect(stdout).toMatch(/caller=local .*changed access-rule payroll \(allow: \[] -> \["public"]\)/)
 })

@@ -16,7 +16,7 @@ import { makeStateDir } from '../../support/piko/state-directory.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 
-/** `piko admin export` and `import`, against real nodes. */
+/** `piko backup create` and `restore`, against real nodes. */
 
 const PASSPHRASE = 'correct horse battery staple'
 const SECRET = '--cluster.secret=a-secret-of-at-least-thirty-two-bytes'
@@ -50,7 +50,7 @@ async function recordsOf(node: RunningServer): Promise<object[]> {
 
 async function exported(node: RunningServer): Promise<object[]> {
   const file = newFile()
-  expect(await piko(node, `admin export ${file}`)).toMatchObject({ code: 0, stderr: '' })
+  expect(await piko(node, `backup create ${file}`)).toMatchObject({ code: 0, stderr: '' })
   return openBackup(readFileSync(file), PASSPHRASE)
 }
 
@@ -58,18 +58,23 @@ test('importing a backup restores its records on every node of a new cluster', a
   const old = await startServer()
   const tenant = { id: 'acme', auth: { hmac_secret_key: TENANT_KEY } }
   await new ApiClient(old).get('createTenant', { body: tenant })
-  for (const line of ['revoke --sub a', 'block shop', 'block gone', 'unblock gone']) {
-    await piko(old, `admin ${line}`)
+  for (const line of [
+    'token revoke --sub a',
+    'endpoint block shop',
+    'endpoint block gone',
+    'endpoint unblock gone',
+  ]) {
+    await piko(old, line)
   }
   const [file, passphraseFile] = [newFile(), newFile()]
   writeFileSync(passphraseFile, `${PASSPHRASE}\n`)
-  const made = await piko(old, `admin export ${file} --passphrase-file ${passphraseFile}`, 'other')
+  const made = await piko(old, `backup create ${file} --passphrase-file ${passphraseFile}`, 'other')
   expect(made).toEqual({ code: 0, stderr: '', result: { file, records: 3 } })
   expect(statSync(file).mode & 0o777).toBe(0o600)
   expect(readFileSync(file).includes(TENANT_KEY)).toBe(false)
 
   const [n1, n2] = (await startCluster(2, { flags: [SECRET] })) as [ClusterMember, ClusterMember]
-  const { result, stderr } = await piko(n1, `admin import ${file}`)
+  const { result, stderr } = await piko(n1, `backup restore ${file}`)
   expect(result).toEqual({ ...NOTHING, restored: 3, durable: false })
   expect(stderr).toContain('has not saved this change to disk')
   const api = new ApiClient(n2)
@@ -81,23 +86,27 @@ test('importing a backup restores its records on every node of a new cluster', a
 test('an import keeps changes and deletions made since the backup, unless --overwrite is given', async () => {
   const flags = ['--state-dir', makeStateDir()]
   const node = await startServer(flags)
-  for (const id of ['same', 'changed', 'deleted']) await piko(node, `admin block ${id}`)
+  for (const id of ['same', 'changed', 'deleted']) await piko(node, `endpoint block ${id}`)
   const before = await recordsOf(node)
   const file = await backupOf([
     ...before,
     recordOf('block', 'over', { expiresAtMs: 2, keptUntilMs: 2 }),
   ])
-  for (const line of ['block changed --reason later', 'unblock deleted', 'block new']) {
-    await piko(node, `admin ${line}`)
+  for (const line of [
+    'endpoint block changed --reason later',
+    'endpoint unblock deleted',
+    'endpoint block new',
+  ]) {
+    await piko(node, line)
   }
   const after = await recordsOf(node)
-  expect(await piko(node, `admin import ${file}`)).toMatchObject({
+  expect(await piko(node, `backup restore ${file}`)).toMatchObject({
     stderr: expect.stringContaining('--overwrite restores them'),
     result: { restored: 0, unchanged: 1, changed_since: 1, deleted_since: 1, expired: 1 },
   })
   expect(await recordsOf(node)).toEqual(after)
 
-  expect(await piko(node, `admin import ${file} --overwrite`)).toEqual({
+  expect(await piko(node, `backup restore ${file} --overwrite`)).toEqual({
     code: 0,
     stderr: expect.stringMatching(/^piko: warning: .* may have been restored;.*\n$/),
     result: { ...NOTHING, restored: 2, unchanged: 1, expired: 1, durable: true },
@@ -116,7 +125,7 @@ test('thousands of records, maximum-size records and unknown kinds survive an im
     ...Array.from({ length: 2_500 }, (_, index) => recordOf('revocation', `jti:${1e4 + index}`)),
   ]
   const node = await startServer()
-  expect(await piko(node, `admin import ${await backupOf(records)}`)).toMatchObject({
+  expect(await piko(node, `backup restore ${await backupOf(records)}`)).toMatchObject({
     stderr: expect.stringContaining(
       'records of kind later, which the node does not recognize; they were stored anyway',
     ),
@@ -157,18 +166,18 @@ test('restoring a backup closes the tunnels of removed agents, and importing an 
   const token = enrollAt(node.url, 'pump-1', joinKey, stateDir)
   await token()
   const [before, after] = [newFile(), newFile()]
-  await piko(node, `admin export ${before}`)
+  await piko(node, `backup create ${before}`)
   await node.api.get('removeAgent', { params: { name: 'pump-1' } })
-  await piko(node, `admin export ${after}`)
-  expect((await piko(node, `admin import ${before}`)).stderr).not.toContain(
+  await piko(node, `backup create ${after}`)
+  expect((await piko(node, `backup restore ${before}`)).stderr).not.toContain(
     'may have been restored',
   )
   expect(await outcomeOf(enrollAt(node.url, 'pump-1', '', stateDir))).toMatch('removed')
 
   const fresh = await startEnrollingNode()
-  expect((await piko(fresh, `admin import ${before}`)).stderr).toContain('may have been restored')
+  expect((await piko(fresh, `backup restore ${before}`)).stderr).toContain('may have been restored')
   await listenOn('pump-1', { url: fresh.url, token: enrollAt(fresh.url, 'pump-1', '', stateDir) })
-  await piko(fresh, `admin import ${after}`)
+  await piko(fresh, `backup restore ${after}`)
   await fresh.log.logged('upstream disconnected')
 })
 
@@ -176,7 +185,7 @@ test('a failed export leaves no file behind', async () => {
   const node = await startServer()
   await node.stop()
   const file = newFile()
-  expect(await piko(node, `admin export ${file}`)).toMatchObject({ code: 1 })
+  expect(await piko(node, `backup create ${file}`)).toMatchObject({ code: 1 })
   expect(readdirSync(dirname(file))).toEqual([])
 })
 
@@ -187,7 +196,7 @@ test('an import with a wrong passphrase or a corrupt file changes nothing', asyn
     code: 1,
     stderr: `piko: failed to import ${file}: ${reason}; nothing was changed\n`,
   })
-  const line = `admin import ${file}`
+  const line = `backup restore ${file}`
   expect(await piko(node, line, 'wrong')).toEqual(failure('the passphrase is wrong'))
   writeFileSync(file, readFileSync(file).subarray(0, -1))
   expect(await piko(node, line)).toEqual(failure('the file is damaged or incomplete'))
@@ -197,7 +206,7 @@ test('an import with a wrong passphrase or a corrupt file changes nothing', asyn
 test('an export requires a passphrase of at least 12 characters, rejects --passphrase, and never overwrites a file', async () => {
   const node = await startServer()
   const file = newFile()
-  const line = `admin export ${file}`
+  const line = `backup create ${file}`
   const refused = (text: string) => ({ code: 2, stderr: expect.stringContaining(text) })
   expect(await piko(node, line, '')).toEqual(refused('a passphrase is required'))
   expect(await piko(node, line, 'x'.repeat(11))).toEqual(refused('at least 12 characters'))
@@ -213,13 +222,16 @@ test('export and import need the write scope, and are audited', async () => {
   const reader = await signToken(key, { piko: { admin: 'read' } })
   const writer = await signToken(key, { piko: { admin: 'write' } })
   const file = newFile()
-  for (const word of ['export', 'import']) {
-    const { stderr } = await piko(node, `admin ${word} ${file} --token ${reader}`)
+  for (const [word, operation] of [
+    ['create', 'exportRecords'],
+    ['restore', 'importRecords'],
+  ]) {
+    const { stderr } = await piko(node, `backup ${word} ${file} --token ${reader}`)
     expect(stderr).toContain('this token is read-only')
-    expect(await piko(node, `admin ${word} ${file} --token ${writer}`)).toMatchObject({ code: 0 })
+    expect(await piko(node, `backup ${word} ${file} --token ${writer}`)).toMatchObject({ code: 0 })
     await node.log.entry(
       'admin action',
-      (fields) => fields['operation'] === `${word}Records` && fields['outcome'] === 'done',
+      (fields) => fields['operation'] === operation && fields['outcome'] === 'done',
     )
   }
 })
@@ -256,7 +268,7 @@ test('an import stops with an error when a record kind reaches its limit', async
   const node = await startServer()
   const value = { id: 'c', sinceMs: 1, untilMs: 2 }
   const records = Array.from({ length: 10_001 }, (_, at) => recordOf('capture', `${at}`, { value }))
-  const { code, stderr } = await piko(node, `admin import ${await backupOf(records)}`)
+  const { code, stderr } = await piko(node, `backup restore ${await backupOf(records)}`)
   expect(stderr).toContain('(10000 of 10001 imported): the cluster has no room for another capture')
   expect(code).toBe(1)
 })
@@ -265,14 +277,17 @@ test('an imported record with the maximum version counter does not block later w
   const flags = ['--state-dir', makeStateDir()]
   const node = await startServer(flags)
   const file = await backupOf([recordOf('block', 'shop', { counter: Number.MAX_SAFE_INTEGER })])
-  expect(await piko(node, `admin import ${file}`)).toMatchObject({ result: { restored: 1 } })
-  await piko(node, 'admin unblock shop')
+  expect(await piko(node, `backup restore ${file}`)).toMatchObject({ result: { restored: 1 } })
+  await piko(node, 'endpoint unblock shop')
   await node.stop()
   expect(await recordsOf(await startServer(flags))).toEqual([])
 })
 
 test('a cluster without cluster.secret rejects imports', async () => {
   const [node] = (await startCluster(2)) as [ClusterMember]
-  const { stderr } = await piko(node, `admin import ${await backupOf([recordOf('block', 'shop')])}`)
+  const { stderr } = await piko(
+    node,
+    `backup restore ${await backupOf([recordOf('block', 'shop')])}`,
+  )
   expect(stderr).toContain('the same cluster.secret')
 })

@@ -41,7 +41,7 @@ test('a node with workers lists long-lived tokens that expire soon, and both doc
   }
   await piko('token revoke --sub revoked')
   const listSubjects = async () => {
-    const { problems } = JSON.parse(await piko('status problems --output json'))
+    const problems = JSON.parse(await piko('problem list --output json'))
     const expiring = problems.filter(({ code }) => code === 'token-expiring')
     return new Set(expiring.map(({ subject }) => subject))
   }

@@ -45,9 +45,9 @@ test('a problem appears in the API, CLI, metrics, log and webhooks, and clears o
     problems: [{ node_id: 'n1' }, { node_id: 'n2', ...data }],
     missing_nodes: [],
   })
-  const status = await runPiko(`status problems --output json ${at(n1)}`)
-  expect(JSON.parse(status.stdout)).toEqual({ problems: listed.problems })
-  expect((await runPiko(`status problems --output table ${at(n1)}`)).stdout).toContain(data.remedy)
+  const status = await runPiko(`problem list --output json ${at(n1)}`)
+  expect(JSON.parse(status.stdout)).toEqual(listed.problems)
+  expect((await runPiko(`problem list --output table ${at(n1)}`)).stdout).toContain(data.remedy)
   const doctor = await runPiko(`server doctor ${at(n1)}`)
   expect([doctor.code, doctor.stdout]).toEqual([1, expect.stringContaining(`n1, n2: ${data.text}`)])
   expect(await metricOf(n2, GAUGE)).toBe(1)
@@ -91,7 +91,7 @@ test('the problem list reports an unreachable node as missing, but not a node th
   await n1.log.entry('node unreachable', (fields) => fields['node-id'] === 'victim')
   const { missing_nodes: missing } = await new ApiClient(n1).get('listProblems')
   expect(missing).toMatchObject([{ id: 'victim' }])
-  expect((await runPiko(`status problems ${at(n1)}`)).stderr).toContain(
+  expect((await runPiko(`problem list ${at(n1)}`)).stderr).toContain(
     'results from node victim are missing',
   )
 })

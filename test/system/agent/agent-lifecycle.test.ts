@@ -177,7 +177,7 @@ test("narrowing an agent's listen patterns closes only the tunnels that are no l
   const token = await eventually(async () => enrollAt(url, 'pump-1', joinKey)())
   await listenOn('pump-1', { url, token, tunnels: 1 })
   const refused = once(await listenOn('pump-1--ssh', { url, token, tunnels: 1 }), 'error')
-  const change = async (flags) => runPiko(`admin agent change pump-1 ${flags} ${atNode(nodes[0])}`)
+  const change = async (flags) => runPiko(`device update pump-1 ${flags} ${atNode(nodes[0])}`)
 
   expect(await change('--listen {name} --listen valve-7')).toMatchObject({ code: 0 })
   expect(await refused).toMatchObject([{ message: '401: endpoint not permitted' }])

@@ -53,7 +53,7 @@ test("any node lists the whole cluster's agents with their RTT, and keeps them l
     })
   })
   const url = `--server.url=${urlOf(second.addresses.admin)}`
-  const { stdout } = await runPiko(['status', 'agents', url, '--output=table'])
+  const { stdout } = await runPiko(['device', 'list', url, '--output=table'])
   expect(stdout).toMatch(/^vm1 +- +gone +no .* a=X b=y +shop wiki$/m)
 })
 

@@ -282,13 +282,13 @@ test('the CLI creates a join key, enrolls with it, lists it and removes the agen
     PIKO_ADMIN_URL: `http://127.0.0.1:${node.addresses.admin.port}`,
   }
   const piko = async (line, env = {}) => runPiko(line, { env: { ...ports, ...env } })
-  const made = await piko('admin join-key create --names pump-* --listen {name} --listen {name}.db')
+  const made = await piko('join-key create --names pump-* --listen {name} --listen {name}.db')
   const enroll = `enroll --state-dir ${makeStateDir()} --connect.name pump-1`
   const { stdout: token } = await piko(enroll, { PIKO_JOIN_KEY: made.stdout })
   await (await listenOn('pump-1.db', { url: node.url, token })).shutdown()
-  expect((await piko('admin join-key list --output table')).stdout).toMatch(/pump-\* +- +1 +1 /)
+  expect((await piko('join-key list --output table')).stdout).toMatch(/pump-\* +- +1 +1 /)
   expect(JSON.parse((await piko('join-key list --tenant acme --json')).stdout)).toEqual([])
-  expect(await piko('admin agent remove pump-1')).toMatchObject({ code: 0 })
+  expect(await piko('device revoke pump-1')).toMatchObject({ code: 0 })
   const refused = await piko(enroll)
   expect(refused).toMatchObject({ code: 1, stdout: '', stderr: expect.stringMatching('removed') })
 })

@@ -380,21 +380,21 @@ test('an invalid service definition is rejected with the reason', async () => {
   expect(await api.get('listServices')).toMatchObject({ services: [db] })
 })
 
-test('piko admin service creates, replaces and deletes a service', async () => {
+test('piko service creates, replaces and deletes a service', async () => {
   const node = await startServer()
   const said = async (line) => {
     const { stdout, stderr } = await runPiko(`${line} ${atNode(node)}`)
     return stdout + stderr
   }
-  const create = 'admin service create db --via site-a --protocol tcp --target'
+  const create = 'service create db --via site-a --protocol tcp --target'
   expect(await said(`${create} 10.0.0.7:5432`)).toMatch(/id: db/)
   expect(await said(`${create} DB.corp:5432`)).toMatch(/the service "db" already exists/)
   expect(await said(`${create} DB.corp:5432 --replace`)).toMatch(/id: db/)
-  expect(await said('status services --output table')).toMatch(
+  expect(await said('service list --output table')).toMatch(
     /db .*offline +site-a +db\.corp:5432 +tcp/,
   )
-  expect(await said('admin service delete db')).toMatch(/id: db/)
-  expect(await said('admin service delete db')).toMatch(/there is no service "db"/)
+  expect(await said('service delete db')).toMatch(/id: db/)
+  expect(await said('service delete db')).toMatch(/there is no service "db"/)
   expect(await new ApiClient(node).get('listServices')).toEqual({ services: [] })
 })
 

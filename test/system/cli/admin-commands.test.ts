@@ -8,7 +8,7 @@ import { makeStateDir } from '../../support/piko/state-directory.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 
-/** `piko admin` and the lists of `piko status`, against real nodes. */
+/** Commands that change a cluster, and the lists that show the change, against real nodes. */
 
 const NOT_DURABLE =
   'piko: warning: the node has not saved this change to disk, so it may be lost if all nodes ' +
@@ -21,7 +21,7 @@ async function piko(node: RunningServer, line: string) {
   return { code, stderr, result: stdout === '' ? undefined : (JSON.parse(stdout) as unknown) }
 }
 
-test('piko admin commands act on any node of a cluster, and piko status shows the result', async () => {
+test('commands act on any node of a cluster, and the lists show the result', async () => {
   const [first, second] = (await startCluster(2, {
     flags: ['--cluster.secret', 'a-secret-of-at-least-thirty-two-bytes'],
   })) as [ClusterMember, ClusterMember]
@@ -34,60 +34,68 @@ test('piko admin commands act on any node of a cluster, and piko status shows th
     return result
   }
 
-  const online = { endpoints: [{ id: ENDPOINT, nodes: ['n2'] }] }
-  await expect.poll(async () => done('status endpoints')).toMatchObject(online)
-  expect(await done('status endpoints --search other')).toEqual({ endpoints: [] })
-  expect(await done('admin rebalance n2')).toEqual({ id: 'n2', moving: 0 })
-  expect(await done('admin drain n2')).toMatchObject({ id: 'n2', draining: true })
-  expect(await done('admin undrain n2')).toMatchObject({ id: 'n2', draining: false })
+  const online = [{ id: ENDPOINT, nodes: ['n2'] }]
+  await expect.poll(async () => done('endpoint list')).toMatchObject(online)
+  expect(await done('endpoint list --search other')).toEqual([])
+  expect(await done('node rebalance n2')).toEqual({ id: 'n2', moving: 0 })
+  expect(await done('node drain n2')).toMatchObject({ id: 'n2', draining: true })
+  expect(await done('node undrain n2')).toMatchObject({ id: 'n2', draining: false })
 
-  await expect.poll(async () => done('status tunnels')).toMatchObject({ tunnels: [{}] })
-  const { tunnels } = (await done('status tunnels --search vm1')) as { tunnels: { id: string }[] }
-  const { id } = tunnels[0] as { id: string }
-  expect(await done(`admin disconnect ${id}`)).toMatchObject({ id })
+  await expect.poll(async () => done('tunnel list')).toMatchObject([{}])
+  const [{ id }] = await done('tunnel list --search vm1')
+  expect(await done(`tunnel disconnect ${id}`)).toMatchObject({ id })
 
-  const block = await done(`admin block ${ENDPOINT} --for 90m --reason abuse`)
+  const block = await done(`endpoint block ${ENDPOINT} --for 90m --reason abuse`)
   expect(block).toMatchObject({ durable: false })
-  expect(await done('status blocks')).toMatchObject({
-    blocks: [{ endpoint_id: ENDPOINT, reason: 'abuse' }],
+  expect(await done('endpoint list --blocked')).toMatchObject([
+    { endpoint_id: ENDPOINT, reason: 'abuse' },
+  ])
+  expect(await done(`endpoint unblock ${ENDPOINT}`)).toEqual({
+    durable: false,
+    changes: expect.any(Array),
   })
-  expect(await done(`admin unblock ${ENDPOINT}`)).toEqual({ durable: false })
 
-  expect(await piko(first, 'admin capture shop --for 5m')).toMatchObject({
+  expect(await piko(first, 'capture start shop --for 5m')).toMatchObject({
     stderr: NEVER_SEEN,
     result: { running: true },
   })
   await send(first.addresses.proxy, { path: '/a', headers: { 'x-piko-endpoint': 'shop' } })
-  const recorded = { requests: [{ path: '/a', node_id: 'n1' }] }
-  const read = async () => done('status capture shop')
+  const recorded = [{ path: '/a', node_id: 'n1' }]
+  const read = async () => done('capture get shop')
   await expect.poll(read).toMatchObject(recorded)
-  expect(await done('admin stop-capture shop')).toMatchObject({ running: false })
-  expect(await done('status captures')).toMatchObject({ captures: [{ endpoint_id: 'shop' }] })
-  expect(await done('admin delete-capture shop')).toEqual({ durable: false })
+  expect(await done('capture stop shop')).toMatchObject({ running: false })
+  expect(await done('capture list')).toMatchObject([{ endpoint_id: 'shop' }])
+  expect(await done('capture delete shop')).toEqual({
+    durable: false,
+    changes: expect.any(Array),
+  })
 
-  expect(await piko(first, 'admin revoke --sub a/b')).toMatchObject({
+  expect(await piko(first, 'token revoke --sub a/b')).toMatchObject({
     code: 0,
     stderr: expect.stringContaining('no open tunnel or connection matches "a/b"'),
     result: { id: 'sub:a/b' },
   })
-  expect(await done('status revocations')).toMatchObject({ revocations: [{ id: 'sub:a/b' }] })
-  expect(await done('admin unrevoke sub:a/b')).toEqual({ durable: false })
+  expect(await done('token list')).toMatchObject([{ id: 'sub:a/b' }])
+  expect(await done('token restore sub:a/b')).toEqual({
+    durable: false,
+    changes: expect.any(Array),
+  })
 })
 
-test('piko admin prints no durability warning for a change that was persisted', async () => {
+test('a command prints no durability warning for a change that was persisted', async () => {
   const node = await startServer(['--state-dir', makeStateDir()])
   const blocked = { code: 0, stderr: NEVER_SEEN, result: { durable: true } }
-  expect(await piko(node, 'admin block shop')).toMatchObject(blocked)
+  expect(await piko(node, 'endpoint block shop')).toMatchObject(blocked)
 })
 
-test('piko admin warns about nodes that have not received a change', async () => {
+test('a command warns about nodes that have not received a change', async () => {
   const secret = '--cluster.secret=a-secret-of-at-least-thirty-two-bytes'
   const n1 = await startServer([secret, '--state-dir', makeStateDir()])
   const join = `--cluster.join=${formatHostPort(n1.addresses.gossip)}`
   const victim = await startNodeProcess('victim', [secret, join])
   await n1.log.entry('node advertised an address', (fields) => fields['node-id'] === 'victim')
   await victim.program.stop('SIGKILL')
-  expect(await piko(n1, 'admin block shop')).toMatchObject({
+  expect(await piko(n1, 'endpoint block shop')).toMatchObject({
     code: 0,
     stderr: expect.stringMatching(
       /^piko: warning: node victim has not applied this change yet: .+\n/m,
@@ -96,38 +104,38 @@ test('piko admin warns about nodes that have not received a change', async () =>
   })
 })
 
-test('piko admin explains why an action failed', async () => {
+test('a command explains why an action failed', async () => {
   const key = makeSigningKey('HS256')
   const node = await startServer([`--admin.auth.hmac-secret-key=${key.verifier}`])
   const failure = async (line: string) => {
     const { code, stderr } = await piko(node, line)
     return [code, stderr]
   }
-  expect(await failure('admin unblock shop')).toEqual([
+  expect(await failure('endpoint unblock shop')).toEqual([
     1,
     'piko: failed to unblock endpoint "shop": missing authorization; set PIKO_ADMIN_TOKEN, ' +
-      'or pass a token with --token-file\n',
+      'or pass a token with --token-file; "piko login" saves a token\n',
   ])
   const reader = await signToken(key, { piko: { admin: 'read' } })
-  expect(await failure(`admin unblock shop --token ${reader}`)).toEqual([
+  expect(await failure(`endpoint unblock shop --token ${reader}`)).toEqual([
     1,
     'piko: failed to unblock endpoint "shop": this token is read-only or not an admin token; ' +
       'changes need a token from "piko token create --admin write"\n',
   ])
   const token = await signToken(key, { piko: { admin: 'write' } })
-  expect(await failure(`admin drain n9 --token ${token}`)).toEqual([
+  expect(await failure(`node drain n9 --token ${token}`)).toEqual([
     1,
     'piko: failed to drain node "n9": no node "n9" is in the cluster; see "piko node list"\n',
   ])
-  expect(await failure('admin revoke')).toEqual([
+  expect(await failure('token revoke')).toEqual([
     2,
     'piko: specify exactly one of --jti and --sub\n',
   ])
 })
 
-test('piko admin explains when --server.url points at a port other than the admin port', async () => {
+test('a command explains when --server.url points at a port other than the admin port', async () => {
   const { addresses, ...node } = await startServer()
   const proxy = { ...node, addresses: { ...addresses, admin: addresses.upstream } }
-  const { stderr } = await piko(proxy, 'admin drain local')
+  const { stderr } = await piko(proxy, 'node drain local')
   expect(stderr).toContain('is the upstream port of a Piko node; set --server.url to its admin')
 })

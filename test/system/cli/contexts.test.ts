@@ -2,9 +2,9 @@ import { existsSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync 
 import { join, relative } from 'node:path'
 import { expect, test } from 'vitest'
 import { NO_FLAGS } from '#io/command/command.ts'
-import { warnIfContextIgnored, withAdminContext } from '#cli/contexts/admin-context.ts'
+import { withAdminContext } from '#cli/contexts/admin-context.ts'
 import { getContextPath } from '#cli/contexts/context-file.ts'
-import { apiConfig } from '#cli/api/settings.ts'
+import { resourceConfig } from '#cli/api/settings.ts'
 import { loadCommand } from '#io/config/read/load-config.ts'
 import { TestCa } from '../../support/tls/certificates.ts'
 import { startServer } from '../../support/piko/piko.ts'
@@ -33,10 +33,8 @@ function createUser() {
   function invoke(argv = [], more = {}) {
     const warnings = []
     const context = { env: { ...env, ...more }, warn: (text) => warnings.push(text) }
-    const source = loadCommand({ root: apiConfig, flags: NO_FLAGS, argv, env: context.env })
-    const invocation = { config: source.config, context, source, warnings }
-    warnIfContextIgnored(invocation)
-    return invocation
+    const source = loadCommand({ root: resourceConfig, flags: NO_FLAGS, argv, env: context.env })
+    return { config: source.config, context, source, warnings }
   }
   return { piko, list, invoke, path: getContextPath(env) }
 }
@@ -99,7 +97,6 @@ test('a login keeps its CA and tenant, and is never mixed with another URL or to
     [invoke(['--token-file', save('own')]), 1],
     [invoke(['--config.path', save('token: own')]), 1],
   ]) {
-    expect(invocation.warnings.splice(0)).toHaveLength(noticeCount)
     expect(withAdminContext(invocation)).toBe(invocation.config)
     expect(invocation.warnings).toHaveLength(noticeCount)
   }
@@ -123,7 +120,9 @@ test('contexts can be switched and deleted, and a damaged file is left as it is'
   expect((await piko('context use a', { PIKO_ADMIN_TOKEN: 'x' })).stderr).toContain('unset PIKO')
   expect(await piko(['logout', ''])).toEqual(failure('unknown context ""'))
   await piko('logout')
-  expect(invoke().warnings).toEqual([expect.stringContaining('no context is selected')])
+  const unselected = invoke()
+  withAdminContext(unselected)
+  expect(unselected.warnings).toEqual([expect.stringContaining('no context is selected')])
   expect(await list()).toMatchObject([{ name: 'b', current: false }])
 
   const json = readFileSync(path, 'utf8')
@@ -131,7 +130,9 @@ test('contexts can be switched and deleted, and a damaged file is left as it is'
     writeFileSync(path, damaged)
     for (const line of [login, 'logout b']) expect(await piko(line)).toEqual(failure(path, 2))
     expect(() => withAdminContext(invoke())).toThrow(path)
-    expect(invoke().warnings).toEqual([])
+    const withOwnUrl = invoke(['--server.url=http://other.test'])
+    withAdminContext(withOwnUrl)
+    expect(withOwnUrl.warnings).toEqual([])
     expect(readFileSync(path, 'utf8')).toBe(damaged)
   }
 })

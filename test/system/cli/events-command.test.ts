@@ -4,7 +4,7 @@ import { startAgent, startServer, type RunningServer } from '../../support/piko/
 import { BUNDLE, RunningProgram } from '../../support/piko/running-program.ts'
 import { runPiko } from '../../support/piko/run-piko.ts'
 
-/** `piko status events`, against real nodes. */
+/** `piko event list`, against real nodes. */
 
 const SERVICE = { port: 1 }
 
@@ -18,7 +18,7 @@ async function piko(node: RunningServer, line: string) {
 }
 
 function follow(node: RunningServer, format: string): RunningProgram {
-  const line = `status events --follow --types tunnel.* --output ${format}`
+  const line = `event list --watch --types tunnel.* --output ${format}`
   return new RunningProgram([BUNDLE, ...argumentsFor(node, line)])
 }
 
@@ -29,16 +29,16 @@ async function startNode(): Promise<RunningServer> {
   return node
 }
 
-test('piko status events shows past events', async () => {
+test('piko event list shows past events', async () => {
   const node = await startNode()
-  const { stdout } = await piko(node, 'status events --types tunnel.* --output table')
+  const { stdout } = await piko(node, 'event list --types tunnel.* --output table')
   expect(stdout).toMatch(/^TIME +TYPE +SUBJECT +TENANT +NODE +DATA\n/)
   expect(stdout).toMatch(/Z +tunnel\.connected +orders +- +\S+ +client_ip=127\.0\.0\.1 .*\n$/)
-  const json = await piko(node, 'status events --subject other --output json')
-  expect(JSON.parse(json.stdout)).toEqual({ events: [] })
+  const json = await piko(node, 'event list --subject other --output json')
+  expect(JSON.parse(json.stdout)).toEqual([])
 })
 
-test('piko status events --follow prints events as they arrive, in every output format', async () => {
+test('piko event list --watch prints events as they arrive, in every output format', async () => {
   const node = await startNode()
   const programs = ['json', 'yaml', 'table'].map((format) => follow(node, format))
   const [json, yaml, table] = programs as [RunningProgram, RunningProgram, RunningProgram]
@@ -50,25 +50,28 @@ test('piko status events --follow prints events as they arrive, in every output 
   const events = [{ subject: 'orders' }, { type: 'tunnel.connected', subject: 'shop' }]
   const lines = (await json.stop('SIGTERM')).stdout.trim().split('\n')
   expect(lines.map((line) => JSON.parse(line) as unknown)).toMatchObject(events)
-  expect(parse((await yaml.stop('SIGTERM')).stdout)).toMatchObject({ events })
+  expect(parse((await yaml.stop('SIGTERM')).stdout)).toMatchObject(events)
 })
 
-test('piko status events --follow exits cleanly when its stdout is closed', async () => {
+test('piko event list --watch exits cleanly when its stdout is closed', async () => {
   const node = await startNode()
   const program = follow(node, 'json')
   await program.line(/orders/)
   program.child.stdout?.destroy()
   await startAgent(node.addresses.upstream, SERVICE, { endpointId: 'shop' })
-  expect(await program.ended).toMatchObject({ code: 0, stderr: '' })
+  expect(await program.ended).toMatchObject({
+    code: 0,
+    stderr: expect.stringMatching(/^piko: the node remembers .*\npiko: earlier changes .*\n$/),
+  })
 })
 
-test('piko status events --follow explains an unknown event type or a wrong port', async () => {
+test('piko event list --watch explains an unknown event type or a wrong port', async () => {
   const node = await startServer()
-  const unknown = await piko(node, 'status events --follow --types endpoint.off')
+  const unknown = await piko(node, 'event list --watch --types endpoint.off')
   expect(unknown.stderr).toMatch(/failed to get events: .*endpoint\.offline/)
   const { addresses } = node
   const wrong = { ...node, addresses: { ...addresses, admin: addresses.upstream } }
-  const { code, stderr } = await piko(wrong, 'status events --follow')
+  const { code, stderr } = await piko(wrong, 'event list --watch')
   expect(code).toBe(1)
   expect(stderr).toMatch(/failed to get events: .* is the upstream port of a Piko node/)
 })

@@ -51,11 +51,14 @@ test('piko forward stdio loads no server, agent or YAML code', async () => {
   expect(await expectLoads(args, { without: [...OF_PROGRAMS, 'yaml'] })).toBe('hi\n')
 })
 
-test('piko status loads no server or agent code', async () => {
+test('piko endpoint list loads no server or agent code', async () => {
   const { addresses } = await startServer()
-  const args = ['status', 'endpoints', '--server.url', `http://127.0.0.1:${addresses.admin.port}`]
-  const printed = await expectLoads(args, { needs: 'yaml', without: OF_PROGRAMS })
-  expect(printed).toBe('endpoints: []\n')
+  const args = ['endpoint', 'list', '--server.url', `http://127.0.0.1:${addresses.admin.port}`]
+  const printed = await expectLoads([...args, '--output=yaml'], {
+    needs: 'yaml',
+    without: OF_PROGRAMS,
+  })
+  expect(printed).toBe('[]\n')
 })
 
 test('piko --help loads no server, agent or YAML code', async () => {

@@ -50,7 +50,7 @@ test('a dead service shows in the summary, the lists and the live requests', asy
   expect(await piko('status')).toMatch(
     /Failing +customer.*502.*refused.*Expiring +agent token.*3d/s,
   )
-  for (const line of ['endpoint list', 'status endpoints --output table', `endpoint get ${NAME}`])
+  for (const line of ['endpoint list', `endpoint get ${NAME}`])
     expect(await piko(line)).toMatch(/failing.*502.*refused/s)
   expect(await json(`endpoint get ${NAME}`)).toMatchObject({
     urls: [`https://${NAME}.piko.test`],
@@ -119,7 +119,6 @@ test('an empty list is a notice on a terminal, and [] in JSON', async () => {
     stderr: 'No endpoints found.\n',
   })
   expect(await json('endpoint list')).toEqual([])
-  expect(await json('status endpoints')).toEqual({ endpoints: [] })
 })
 
 test("rule list --tenant shows the rules that apply to the tenant's endpoints", async () => {
@@ -155,7 +154,6 @@ test('a repeated flag does not silently lose a value', async () => {
     expect.stringContaining('one value'),
   ]
   expect(await run(`rule set ${flags}`)).toMatchObject({ code: 2, stderr })
-  expect(await run(`admin set-rule ${flags}`)).toMatchObject({ code: 0, stderr })
 })
 
 test('an unknown name gets a near match or a command, never an API route', async () => {

@@ -19,7 +19,7 @@ import {
 } from '#installer/install/update-settings.ts'
 import { readBucket, readUpdateState } from '#installer/install/update-state.ts'
 import { verifyRollbacks } from '#installer/upgrade/select-rollback.ts'
-import { apiConfig } from '#cli/api/settings.ts'
+import { resourceConfig } from '#cli/api/settings.ts'
 import { loadCommand, loadConfig } from '#io/config/read/load-config.ts'
 import { section } from '#io/config/schema/section.ts'
 import { text } from '#io/config/schema/text-fields.ts'
@@ -69,7 +69,7 @@ describe.each(StoredState.having('config'))('contexts.json written by $version',
 
   test('commands get the saved URLs, tokens, tenant and TLS settings', async () => {
     const env = createEnv()
-    const source = loadCommand({ root: apiConfig, flags: NO_FLAGS, argv: [], env })
+    const source = loadCommand({ root: resourceConfig, flags: NO_FLAGS, argv: [], env })
     const { server, token, tls } = withAdminContext({ ...source, context: { env }, source })
     expect({ url: server.url, token: token.reveal(), tls, tenantId: '' }).toEqual(production.admin)
     const login = openEndpointLogin(env)

@@ -16,17 +16,16 @@ test('every output format and the logs escape terminal control characters withou
   const node = await startNodeProcess('n1')
   const url = `--server.url=http://${formatHostPort(node.admin)}`
   const outputs = [
-    await piko('admin', 'block', 'orders', '--reason', HOSTILE, url),
-    await piko('admin', 'revoke', '--sub', HOSTILE, url),
-    await piko('admin', 'unblock', HOSTILE, url),
+    await piko('endpoint', 'block', 'orders', '--reason', HOSTILE, url),
+    await piko('token', 'revoke', '--sub', HOSTILE, url),
+    await piko('endpoint', 'unblock', HOSTILE, url),
     await piko(HOSTILE),
   ]
   for (const format of ['table', 'json', 'yaml']) {
-    const blocks = await piko('status', 'blocks', '--output', format, url)
+    const blocks = await piko('endpoint', 'list', '--blocked', '--output', format, url)
     outputs.push(blocks, await piko('events', '--output', format, url))
     expect(blocks.stdout).toContain('2Je')
-    if (format !== 'table')
-      expect(parse(blocks.stdout)).toMatchObject({ blocks: [{ reason: HOSTILE }] })
+    if (format !== 'table') expect(parse(blocks.stdout)).toMatchObject([{ reason: HOSTILE }])
   }
   const agent = Buffer.from('a\u009b2Jb\u202ec').toString('latin1')
   await send(node.proxy, { headers: { 'x-piko-endpoint': agent, 'user-agent': agent } })

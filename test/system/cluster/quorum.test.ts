@@ -43,7 +43,7 @@ test('a restarted node without quorum can renew tokens and remove agents, but ca
 
   const node = await startEnrollingNode('other-id', [stateDir])
   const piko = async (...words) => runPiko([...words, atNode(node)])
-  expect(await piko('status', 'members', '--output=table')).toMatchObject({
+  expect(await piko('cluster', 'members', '--output=table')).toMatchObject({
     stdout: expect.stringMatching(/n1 +no\nn2 +yes/),
     stderr: expect.stringContaining('cannot reach a quorum'),
   })
@@ -52,14 +52,14 @@ test('a restarted node without quorum can renew tokens and remove agents, but ca
   expect((await node.api.call('changeAgent', change)).body).toMatchObject({
     error:
       'the node reaches 1 of the 2 nodes that count, which is no majority (absent: n1); ' +
-      'ask another node, or see "piko status members"',
+      'ask another node, or see "piko cluster members"',
     message: expect.stringMatching(/only 1 of the 2 voters .*"piko cluster members"/),
   })
   expect(await outcomeOf(enrollAt(node.url, 'pump-1', '', agentDir))).toBe('enrolled')
   expect(await node.api.get('removeAgent', PUMP)).toMatchObject({ missing_nodes: [{ id: 'n1' }] })
   expect(await node.api.call('clearAgent', PUMP)).toMatchObject({ status: 503 })
 
-  const { stdout } = await piko('admin', 'forget-members', '--output=json')
+  const { stdout } = await piko('cluster', 'forget-members', '--output=json')
   expect(JSON.parse(stdout)).toEqual({ forgotten: ['n1'], members: ['other-id'] })
   expect((await piko('cluster', 'forget-members')).stdout).toContain('nothing was forgotten')
   expect(await outcomeOf(enrollAt(node.url, 'pump-2', joinKey))).toBe('enrolled')

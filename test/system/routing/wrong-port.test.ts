@@ -78,7 +78,7 @@ test.each(['proxy', 'upstream', 'gossip'] as const)(
 test('a proxy port that requires a token is reported as the wrong port, not as a token error', async () => {
   const keyed = ['--proxy.auth.hmac-secret-key', 'k'.repeat(32)]
   expect(await agentAt('proxy', keyed)).toMatch(/^HOST is the proxy port/)
-  for (const command of [['health'], ['status', 'endpoints'], ['admin', 'drain', 'n1']]) {
+  for (const command of [['health'], ['endpoint', 'list'], ['node', 'drain', 'n1']]) {
     expect(await statusOf('proxy', command, keyed)).toContain('URL is the proxy port')
   }
 })

@@ -401,12 +401,12 @@ test('a restart keeps open TCP ports and the reuse cooldown of closed port numbe
   const proxy = { tcp_port_range: '20000-20001', public_url: 'https://*.piko.test' }
   const before = await start(proxy, state, own)
   const command = async (line) => (await runPiko(`${line} ${atNode(before.node)}`)).stdout
-  const printed = await command(`admin port open ${ENDPOINT} --for 24h --networks 127.0.0.1`)
+  const printed = await command(`port open ${ENDPOINT} --for 24h --networks 127.0.0.1`)
   expect(printed).toContain(`${ENDPOINT}.piko.test`)
   const [{ port }] = await before.ports()
   const closed = await before.open()
-  await command(`admin port close ${String(closed)}`)
-  expect(await command('status ports --output table')).toMatch(RegExp(`${port} +${ENDPOINT}`))
+  await command(`port close ${String(closed)}`)
+  expect(await command('port list --output table')).toMatch(RegExp(`${port} +${ENDPOINT}`))
   const { records } = await before.api.get('exportRecords')
   await before.node.stop()
   const piko = await start(proxy, state, own)
