@@ -13,7 +13,12 @@ import { EndpointLink, formatEndpoint } from './access-parts.tsx'
 /** The last row is the default, which has no rule. */
 type Row = AccessOverviewDocument['default'] & { readonly rule?: RuleStatusDocument }
 
-const SOURCE_NAMES = { file: 'Config file', api: 'API', sharing: 'sharing.enabled', implied: 'Implied' }
+const SOURCE_NAMES = {
+  file: 'Config file',
+  api: 'API',
+  sharing: 'sharing.enabled',
+  implied: 'Implied',
+}
 
 const COLUMNS: readonly Column<Row>[] = [
   { title: 'Rule', cell: ({ rule }) => (rule ? `${rule.number}. ${rule.name ?? ''}` : 'Default') },

@@ -52,7 +52,11 @@ test.each([
 )
 
 test('a login and a share link both end on the share domain, and do not work in a frame', async () => {
-  const { url } = await startShare([DOMAIN], { endpoint: SHARE, allow: ['login', 'token'], claims: { sub: ['alice', 'guest'] } })
+  const { url } = await startShare([DOMAIN], {
+    endpoint: SHARE,
+    allow: ['login', 'token'],
+    claims: { sub: ['alice', 'guest'] },
+  })
   const page = await openPage()
   await page.goto(url)
   await page.getByLabel('User').fill('alice')

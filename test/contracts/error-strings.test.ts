@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { DENIALS } from '#io/auth/gates/denial.ts'
 import { ERROR_REPLIES } from '#io/net/http/local-reply.ts'
 import { GOSSIP_PORT_RESPONSE, wrongPortResponse } from '#io/net/http/port-routes.ts'
-import { identifyError, readRpcError, readServerError } from '#core/protocol/error-strings.ts'
+import { identifyError, readServerError } from '#core/protocol/error-strings.ts'
 
 test.each([
   [DENIALS['missing-authorization'], 'missing-authorization'],
@@ -64,15 +64,6 @@ test.each([
 test("readServerError: the node's own code and message win over the table", () => {
   const body = { error: 'invalid token', code: 'from-a-newer-node', message: 'explained' }
   expect(readServerError(body)).toEqual({ code: 'from-a-newer-node', message: 'explained' })
-})
-
-test('readRpcError: looks up only the errors of older nodes, which have no message', () => {
-  const error = 'no other node can take its tunnels'
-  expect(readRpcError(error, undefined)).toEqual({
-    error,
-    message: expect.stringMatching(/drained/),
-  })
-  expect(readRpcError(error, error)).toEqual({ error, message: error })
 })
 
 test.each([undefined, null, 'text', [], {}, { error: 1 }, { code: 'x', message: 'y' }])(

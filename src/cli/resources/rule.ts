@@ -39,7 +39,8 @@ const RULES: Collection<RuleDocument> = {
 function describeAccess({ name, admits, invalid, implied_by: impliedBy }: RuleDocument): string {
   if (impliedBy !== undefined) return `${admits} (implied by ${impliedBy})`
   if (invalid === undefined) return admits
-  const remedy = name === undefined ? '' : `; repair it with "piko rule update ${name}" or "rule set"`
+  const remedy =
+    name === undefined ? '' : `; repair it with "piko rule update ${name}" or "rule set"`
   return `${admits}, because the rule is invalid: ${invalid}${remedy}`
 }
 

@@ -1,4 +1,3 @@
-import type { ErrorWording } from '#std/error-wording.ts'
 import { isObject } from '#std/shape.ts'
 import type { ApiErrorCode } from './api-error-codes.ts'
 
@@ -141,12 +140,6 @@ export function identifyError(error: string): ServerError {
     return { code, message, subject: match.groups?.['subject'] }
   }
   return { code: undefined, message: error }
-}
-
-/** Reads the error in an RPC response. Only nodes up to 0.6.0 send no `message`. */
-export function readRpcError(sentError: unknown, message: unknown): ErrorWording {
-  const error = String(sentError)
-  return { error, message: typeof message === 'string' ? message : identifyError(error).message }
 }
 
 /** Reads the parsed JSON body of an error response. Returns undefined if it is not Piko's. */

@@ -148,10 +148,7 @@ const limitsSection = section({
   }),
 })
 
-const EMPTY_TENANT_AUTH = {
-  message: 'auth needs a key, a JWKS or an issuer, or must be omitted',
-  error: 'tenant auth disabled',
-}
+const EMPTY_TENANT_AUTH = 'auth needs a key, a JWKS or an issuer, or must be omitted'
 
 /** The settings of one tenant. */
 export const tenantSection = section(

@@ -83,7 +83,6 @@ const MISDIRECTED = new ApiError('misdirected-request', 'the request is for anot
 const LOGIN_REQUIRED = new ApiError(
   'login-required',
   'sign in to the dashboard first; this port accepts no tokens, because admin.auth is not set',
-  'login required; tokens need admin.auth',
 )
 
 /** Read timeout, applied separately to the request head and the request body. */
@@ -188,7 +187,7 @@ export class AdminServer {
     // Only the API has error codes. The other routes keep the error bodies of the Go Piko.
     const isApi = Api.isApiPath(url.pathname)
     const reject = (error: ApiError): Reply =>
-      isApi ? error.toReply() : requestError(error.status, error.error)
+      isApi ? error.toReply() : requestError(error.status, error.message)
     if (isForOtherNode(request, this.options.nodeId)) return reject(MISDIRECTED)
     // Health probes never use `?forward`, so a request with that parameter always requires
     // authentication.
@@ -310,7 +309,6 @@ function unknownHostError(host: string): ApiError {
   return new ApiError(
     'host-not-allowed',
     `the admin port does not accept the Host header ${quotedHost}; ${remedy}`,
-    `host ${quotedHost} is not a name of this port: ${remedy}`,
   )
 }
 

@@ -13,7 +13,7 @@ export const RANGE_SIZE_MAX = 10_000
  */
 export const TCP_PORTS_MAX = 1_000
 
-export const PUBLIC_WITH_CIDRS_MESSAGE = 'public admits everybody: use it or networks, not both'
+const PUBLIC_WITH_CIDRS_MESSAGE = 'public admits everybody: use it or networks, not both'
 
 const portSection = section(
   {

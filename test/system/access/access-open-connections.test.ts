@@ -251,7 +251,10 @@ function rowsOf(fixture) {
       ...link('link-jti.piko.test', () => ({ jti: 'one' })),
       change: async () => call('revokeTokens', {}, { jti: 'one' }),
     },
-    'link-rule': { ...link('link-rule.piko.test'), change: rule({ allow: ['login'], claims: { groups: ['ops'] } }) },
+    'link-rule': {
+      ...link('link-rule.piko.test'),
+      change: rule({ allow: ['login'], claims: { groups: ['ops'] } }),
+    },
     'link-tenant': { ...link('link-tenant.acme.test', undefined, tenantKey), domain: 'acme.test' },
     lifetime: login('lifetime', () => ({ issuedAtMs: Date.now() - LIFETIME_MS + 2_000 })),
     logout: {
@@ -261,7 +264,10 @@ function rowsOf(fixture) {
     },
     user: { ...login('user'), change: revoke('user of user') },
     group: { ...login('group'), change: rule({ allow: ['login'], claims: { groups: ['sales'] } }) },
-    scope: { ...oauth('scope'), change: rule({ allow: ['oauth'], claims: { sub: ['ann'] }, scopes: ['write'] }) },
+    scope: {
+      ...oauth('scope'),
+      change: rule({ allow: ['oauth'], claims: { sub: ['ann'] }, scopes: ['write'] }),
+    },
     'restored-block': restored(block, async (id) => call('unblockEndpoint', { id })),
     'restored-rule': restored(rule({ allow: [] }), rule({ allow: ['token'] })),
     // The backup has the tenant with an earlier key.
@@ -299,7 +305,10 @@ function rowsOf(fixture) {
       change: rule({ allow: ['token', 'login'], claims: { groups: ['ops'] } }),
     },
     guest: { ...link('guest.piko.test'), change: rule({ allow: ['token'] }) },
-    reader: { ...oauth('reader'), change: rule({ allow: ['oauth'], claims: { sub: ['ann'] }, scopes: ['read'] }) },
+    reader: {
+      ...oauth('reader'),
+      change: rule({ allow: ['oauth'], claims: { sub: ['ann'] }, scopes: ['read'] }),
+    },
     password: {
       kinds: OF_HTTP,
       before: rule({ allow: ['basic'], users_file: usersFile }),

@@ -99,7 +99,7 @@ test('a revocation requires cluster.secret and either a jti or a sub, and a bloc
   const neither = await new ApiClient(second).call('revokeTokens')
   expect(neither).toMatchObject({
     status: 400,
-    body: { error: 'the body needs either jti or sub' },
+    body: { error: expect.stringContaining('give exactly one of "jti"') },
   })
   const foreign = await new ApiClient(second).call('blockEndpoint', {
     params: { id: ENDPOINT },
@@ -107,6 +107,6 @@ test('a revocation requires cluster.secret and either a jti or a sub, and a bloc
   })
   expect(foreign).toMatchObject({
     status: 404,
-    body: { error: 'no tenant "acme"; GET /api/v1/tenants lists all' },
+    body: { error: expect.stringContaining('no tenant "acme"') },
   })
 })

@@ -107,7 +107,9 @@ test('without a public URL the host is the ID, and redirects and WebDAV still wo
 })
 
 test('confine_host is refused without strict mode', async () => {
-  await expect(startServer(['--proxy.confine-host', '--proxy.forwarded=append'])).rejects.toThrow('forwarded: strict')
+  await expect(startServer(['--proxy.confine-host', '--proxy.forwarded=append'])).rejects.toThrow(
+    'forwarded: strict',
+  )
 })
 
 const RULE = { endpoint: 'other', allow: [] }
@@ -116,7 +118,12 @@ const FORGED = { 'x-forwarded-user': 'admin' }
 test.each([
   ['no access control', {}, 'billing.test', 'admin'],
   ['a rule', { access: [RULE] }, 'www', undefined],
-  ['a rule and confine_host off', { access: [RULE], confine_host: false }, 'billing.test', undefined],
+  [
+    'a rule and confine_host off',
+    { access: [RULE], confine_host: false },
+    'billing.test',
+    undefined,
+  ],
   ['a rule and another mode', { access: [RULE], forwarded: 'replace' }, 'billing.test', 'admin'],
   ['only confine_host', { confine_host: true }, 'www', undefined],
   ['proxy.auth', { auth: upstream.auth }, 'www', undefined],

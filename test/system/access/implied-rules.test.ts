@@ -39,11 +39,14 @@ test("a service's rule closes its network, until the network gets its own rule",
   const { node, service, run, get, connect } = await start()
   const target = `127.0.0.1:${service.port}`
   await startNetworkAgent(node.addresses.upstream, [target], { endpointId: 'site' })
-  for (const name of ['wiki', 'www']) await run(`service create ${name} --via site --target ${target}`)
+  for (const name of ['wiki', 'www'])
+    await run(`service create ${name} --via site --target ${target}`)
   await run('rule set www --endpoint www --allow public')
   expect(await connect('site', { target })).toBe(200)
 
-  const { stderr } = await run(`rule set wiki --endpoint wiki --allow public --networks ${ELSEWHERE}`)
+  const { stderr } = await run(
+    `rule set wiki --endpoint wiki --allow public --networks ${ELSEWHERE}`,
+  )
   expect(stderr).toContain('the rule for its service wiki also restricts site')
   expect(await connect('site', { target })).toBe(403)
   expect(await get({ host: 'www.test' })).toBe(200)
@@ -112,7 +115,8 @@ test('the rules for "*" also apply to tenants that have no rule of their own', a
   for (const endpointId of ['www', 'wiki'])
     await startAgent(node.addresses.upstream, service, { endpointId, flags })
   const get = async (host, path) =>
-    (await send(node.addresses.proxy, { path, headers: { host, 'x-piko-tenant-id': 'acme' } })).status
+    (await send(node.addresses.proxy, { path, headers: { host, 'x-piko-tenant-id': 'acme' } }))
+      .status
   expect(await get('wiki.test', '/')).toBe(403)
   expect(await get('wiki.test', '/health')).toBe(200)
   expect(await get('www.test', '/')).toBe(200)

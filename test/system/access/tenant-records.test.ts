@@ -131,16 +131,22 @@ test('a tenant in the config file cannot be changed through the API, and invalid
     return [answer.status, (answer.body as { error: string }).error]
   }
   const settings = { auth: { hmac_secret_key: key.verifier } }
-  const wins = 'the configuration has the tenant "acme", and wins'
+  const wins = 'the tenant "acme" is defined in the config file; change or remove it there'
   expect(await put('acme', settings)).toEqual([409, wins])
   expect(await api.call('deleteTenant', { params: { id: 'acme' } })).toMatchObject({ status: 409 })
-  expect(await put('globex', { auth: {} })).toEqual([400, 'tenant auth disabled'])
+  expect(await put('globex', { auth: {} })).toEqual([
+    400,
+    'auth needs a key, a JWKS or an issuer, or must be omitted',
+  ])
   expect(await put('globex', { ...settings, domains: ['acme.example.com'] })).toEqual([
     409,
-    'acme.example.com is defined twice',
+    'the domain acme.example.com already belongs to another tenant',
   ])
   const file = { auth: { hmac_secret_key_file: '/etc/passwd' } }
-  expect(await put('globex', file)).toMatchObject([400, expect.stringContaining('auth has no')])
+  expect(await put('globex', file)).toMatchObject([
+    400,
+    expect.stringContaining('"auth" contains the unknown field'),
+  ])
   const set = { auth: { jwks: { endpoint: 'file:///etc/passwd' } } }
   expect(await put('globex', set)).toMatchObject([400, expect.stringContaining('must match')])
 })

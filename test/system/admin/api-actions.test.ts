@@ -163,7 +163,7 @@ test('each admin action is logged with its caller, and is denied without the wri
   expect(await writer.get('rebalanceNode', call)).toEqual({ id: 'n1', moving: 0 })
   expect(await writer.call('drainNode', call)).toMatchObject({
     status: 409,
-    body: { error: 'no other node can take its tunnels' },
+    body: { error: expect.stringContaining('no other node can take its tunnels') },
   })
   const about = { caller: 'ops@example.com', 'client-ip': '127.0.0.1', 'target-id': 'local' }
   expect(n1.log.fieldsOf('admin action')).toEqual([
@@ -173,7 +173,7 @@ test('each admin action is logged with its caller, and is denied without the wri
       ...about,
       outcome: 'refused',
       status: 409,
-      reason: 'no other node can take its tunnels',
+      reason: expect.stringContaining('no other node can take its tunnels'),
     },
   ])
 })

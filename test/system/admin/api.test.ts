@@ -230,16 +230,19 @@ test('an unknown path, method, query parameter or node id gets an error that exp
     return [response.status, ((await response.json()) as { error: string }).error]
   }
   const known = 'GET /api/v1/openapi.json lists all operations'
-  expect(await answer('/nothing')).toEqual([404, `no operation GET /api/v1/nothing; ${known}`])
+  expect(await answer('/nothing')).toEqual([
+    404,
+    expect.stringMatching(`^this node has no operation GET /api/v1/nothing: .*; ${known}$`),
+  ])
   expect(await answer('/nodes', { method: 'POST' })).toEqual([
     405,
-    `this path has GET only; ${known}`,
+    expect.stringMatching(/; this path allows only GET$/),
   ])
   expect(await answer('/nodes?forward=n2')).toEqual([
     400,
-    'the query has no "forward"; it has no members',
+    'the query contains the unknown field "forward"; it takes no fields',
   ])
-  expect(await answer('/nodes/n9')).toEqual([404, 'no node "n9"; GET /api/v1/nodes lists all'])
+  expect(await answer('/nodes/n9')).toEqual([404, 'no node "n9" is in the cluster'])
 })
 
 test('the API rejects cross-origin requests and unknown Host headers', async () => {

@@ -195,7 +195,7 @@ test('an expired or stopped capture keeps its recorded requests until the captur
   expect(await read()).toMatchObject({ running: true, requests: [] })
   expect(await api.call('startCapture', { params })).toMatchObject({
     status: 409,
-    body: { error: 'the endpoint is being captured; stop that capture first' },
+    body: { error: expect.stringContaining('a capture of this endpoint is already running') },
   })
   await ask('/again')
   await expect.poll(read).toMatchObject({ total: 1 })

@@ -201,23 +201,23 @@ test('an invalid agent update is rejected with a reason, and an update is not in
   const { api, url } = node
   const joinKey = await makeJoinKey(node, { uses: 3 })
   const change = async (body) => (await api.call('changeAgent', { ...PUMP, body })).body.error
-  expect(await change({ labels: {} })).toMatch('no agent is enrolled')
+  expect(await change({ labels: {} })).toMatch('no device is enrolled')
   for (const name of ['pump-1', 'pump-2']) await enrollAt(url, name, joinKey)()
   const patterns = (length) => Array.from({ length }, (_, i) => `p${i}`)
   for (const [body, error] of [
     [{}, 'nothing to change'],
-    [{ listen: [] }, 'listen has no value'],
+    [{ listen: [] }, '"listen" must not be empty'],
     [{ listen: [''] }, 'listen'],
-    [{ listen: ['a*b'] }, 'only {name}'],
-    [{ listen: patterns(17) }, '1 to 16 patterns'],
+    [{ listen: ['a*b'] }, 'braces only in {name}'],
+    [{ listen: patterns(17) }, 'at most 16 patterns'],
     [{ listen: ['PUMP-2--db'] }, 'overlaps'],
-    [{ labels: { 'A B': 'c' } }, 'labels must be'],
+    [{ labels: { 'A B': 'c' } }, 'a key must match'],
   ]) {
     expect(await change(body)).toContain(error)
   }
   expect(await change({ listen: patterns(16) })).toBeUndefined()
   await api.get('removeAgent', PUMP)
-  expect(await change({ labels: {} })).toMatch('was removed')
+  expect(await change({ labels: {} })).toMatch('has been revoked')
 
   // A minority may hold the change while the others clear the agent.
   const { records } = node.server.components
@@ -337,7 +337,6 @@ test('a re-imaged device cannot be approved while the old device is back online'
   expect(await api.get('getAgent', PUMP)).toMatchObject({ state: 'pending' })
   await listenOn('pump-1', { url, token })
   expect((await api.call('approveAgent', PUMP)).body).toMatchObject({
-    error: 'pump-1 is online with another key pair',
     message: expect.stringContaining('another device is online'),
   })
   expect(await api.get('getAgent', PUMP)).toMatchObject({ state: 'online' })
@@ -357,12 +356,13 @@ test('an agent whose record the cluster has lost reserves no name or endpoint un
   expect(node.server.components.records.list(AGENT_RECORD)).toEqual([])
   const query = { key_fingerprint: '0'.repeat(32) }
   expect(await api.call('approveAgent', { params, query })).toMatchObject({ status: 409 })
-  expect((await api.call('approveAgent', { params })).body.error).toMatch('nothing proves')
+  expect((await api.call('approveAgent', { params })).body.error).toMatch(
+    'has no record of the earlier enrollment',
+  )
   query.key_fingerprint = /[\da-f]{32}/.exec(await askOnce(node, 'acme-0', '', stateDir))[0]
 
   await enrollAt(node.url, 'acme', await makeJoinKey(node, { names: 'acme' }))()
   expect((await api.call('approveAgent', { params, query })).body).toMatchObject({
-    error: 'acme overlaps the endpoints of another agent',
     message: expect.stringContaining('the endpoint pattern "acme"'),
   })
   await api.get('clearAgent', { params: { name: 'acme' } })

@@ -257,18 +257,18 @@ test('creating a join key fails with a reason if its options are invalid or the 
   expect((await create(open)).error).toMatch('needs keys in upstream.auth')
   const node = await startEnrollingNode()
   for (const [body, error] of [
-    [{ names: '*-pump' }, 'names must be'],
-    [{ names: 'pump--*' }, 'names must be'],
-    [{ listen: [] }, 'listen has no value'],
-    [{ listen: ['{nam}'] }, 'only {name}'],
-    [{ listen: ['*{name}'] }, 'only {name}'],
-    [{ listen: ['shared'], uses: 2 }, 'cannot share'],
-    [{ shared: ['{name}-all'] }, 'must have no {name}'],
-    [{ shared: ['pump*'] }, 'not overlap listen'],
+    [{ names: '*-pump' }, '"names" must be'],
+    [{ names: 'pump--*' }, '"names" must be'],
+    [{ listen: [] }, '"listen" must not be empty'],
+    [{ listen: ['{nam}'] }, 'braces only in {name}'],
+    [{ listen: ['*{name}'] }, 'braces only in {name}'],
+    [{ listen: ['shared'], uses: 2 }, 'would get the same endpoint'],
+    [{ shared: ['{name}-all'] }, 'must not contain {name}'],
+    [{ shared: ['pump*'] }, 'or overlap a "listen" pattern'],
     [{ shared: Array.from({ length: 15 }, (_, i) => `s${i}`) }, '16 patterns'],
     [{ reenroll: 'yes' }, 'reenroll'],
-    [{ labels: { 'A B': 'c' } }, 'labels must be'],
-    [{ expires_in: '0' }, 'expires_in must be'],
+    [{ labels: { 'A B': 'c' } }, 'a key must match'],
+    [{ expires_in: '0' }, '"expires_in" must be'],
     [{ tenant: 'nobody' }, 'no tenant'],
   ]) {
     expect((await create(node, body)).error).toContain(error)

@@ -352,9 +352,9 @@ test('an invalid service definition is rejected with the reason', async () => {
     [{}, 409, /the service .*db.* exists/],
     [{ id: 'b', target: '10.0.0.7' }, 400, /target must be host:port/],
     [{ id: 'b', target: '0x7f.1:22' }, 400, /target must be host:port/],
-    [{ id: 'b', host: 'a.test' }, 400, /host is for the protocols/],
+    [{ id: 'b', host: 'a.test' }, 400, /host can be set only with the protocols/],
     [{ id: 'b', protocol: 'http', host: 'a\r\nb: c' }, 400, /host must be/],
-    [{ id: 'b', protocol: 'http', server_name: 'a.test' }, 400, /for the protocol https/],
+    [{ id: 'b', protocol: 'http', server_name: 'a.test' }, 400, /only with the protocol https/],
     [{ id: 'b', protocol: 'https', server_name: 'a b' }, 400, /must be a host name/],
     [{ id: 'b', protocol: 'https', root_cas: 'text' }, 400, /certificates as PEM/],
     [{ id: 'b', protocol: 'https', root_cas: CA.pem + SERVED.key }, 400, /and nothing else/],
@@ -365,8 +365,8 @@ test('an invalid service definition is rejected with the reason', async () => {
     ],
     [{ id: 'b', via: 'b' }, 400, /not a service/],
     [{ id: 'b', via: 'db' }, 400, /not a service/],
-    [{ id: 'site-a', via: 'site-b' }, 409, /endpoint of a listener/],
-    [{ id: ENDPOINT }, 409, /endpoint of a listener/],
+    [{ id: 'site-a', via: 'site-b' }, 409, /an agent already listens on the endpoint/],
+    [{ id: ENDPOINT }, 409, /an agent already listens on the endpoint/],
     [{ id: 'a\u001fb' }, 400, /endpoint/],
     [{ id: 'b', via: 'a\u001fb' }, 400, /endpoint/],
   ]
@@ -387,13 +387,13 @@ test('piko service creates, replaces and deletes a service', async () => {
     return stdout + stderr
   }
   const create = 'service create db --via site-a --protocol tcp --target'
-  expect(await said(`${create} 10.0.0.7:5432`)).toMatch(/id: db/)
+  expect(await said(`${create} 10.0.0.7:5432`)).toMatch(/service "db" created/)
   expect(await said(`${create} DB.corp:5432`)).toMatch(/the service "db" already exists/)
-  expect(await said(`${create} DB.corp:5432 --replace`)).toMatch(/id: db/)
+  expect(await said(`${create} DB.corp:5432 --replace`)).toMatch(/^service "db" /)
   expect(await said('service list --output table')).toMatch(
     /db .*offline +site-a +db\.corp:5432 +tcp/,
   )
-  expect(await said('service delete db')).toMatch(/id: db/)
+  expect(await said('service delete db')).toMatch(/service "db" deleted/)
   expect(await said('service delete db')).toMatch(/there is no service "db"/)
   expect(await new ApiClient(node).get('listServices')).toEqual({ services: [] })
 })

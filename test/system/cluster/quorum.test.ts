@@ -50,9 +50,7 @@ test('a restarted node without quorum can renew tokens and remove agents, but ca
   await expect(enrollAt(node.url, 'pump-2', joinKey)()).rejects.toMatchObject(NO_MAJORITY)
   const change = { ...PUMP, body: { labels: { site: 'a' } } }
   expect((await node.api.call('changeAgent', change)).body).toMatchObject({
-    error:
-      'the node reaches 1 of the 2 nodes that count, which is no majority (absent: n1); ' +
-      'ask another node, or see "piko cluster members"',
+    code: 'no-quorum',
     message: expect.stringMatching(/only 1 of the 2 voters .*"piko cluster members"/),
   })
   expect(await outcomeOf(enrollAt(node.url, 'pump-1', '', agentDir))).toBe('enrolled')

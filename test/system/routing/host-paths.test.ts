@@ -158,7 +158,11 @@ test('TLS passthrough is disabled for a host with path routes', async () => {
 })
 
 const APP = 'app.piko.localhost'
-const LOGINS = ['wiki', 'grafana'].map((endpoint) => ({ endpoint, allow: ['login'], claims: ANY_USER }))
+const LOGINS = ['wiki', 'grafana'].map((endpoint) => ({
+  endpoint,
+  allow: ['login'],
+  claims: ANY_USER,
+}))
 const pathsWith = (www: object) => ({
   hosts: [
     { host: APP, endpoint: 'wiki' },

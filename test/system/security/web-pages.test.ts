@@ -193,7 +193,7 @@ test('without auth, the admin port rejects unknown Host headers, except for heal
   }
   const head = ['GET /status/cluster/nodes HTTP/1.1', 'Host: evil.example:8002']
   expect(await answerTo(node, 'admin', head)).toBe(
-    '403 host "evil.example:8002" is not a name of this port: ' +
+    '403 the admin port does not accept the Host header "evil.example:8002"; ' +
       'list it in admin.hosts, or set admin.auth',
   )
   expect(await metricOf(node, 'piko_auth_refusals_total{port="admin",reason="foreign-host"}')).toBe(

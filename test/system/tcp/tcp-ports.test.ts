@@ -231,7 +231,7 @@ test.each([
 test('allowlisted clients of a TCP port reach a token-protected endpoint without a token, unless it has an HTTP listener', async () => {
   skipWithout('loopback range')
   const [tcp, web] = [await start(rule({ allow: ['token'] })), await start(CLOSED)]
-  expect(await tcp.refusal({})).toMatch(/^409 .* needs networks or public/)
+  expect(await tcp.refusal({})).toMatch(/^409 .* needs --networks or --public/)
   await greeted(await serve(tcp), tcp.dial(await tcp.open()))
   const port = await web.open()
   await web.reload(rule({ allow: ['token'] }))
@@ -240,7 +240,7 @@ test('allowlisted clients of a TCP port reach a token-protected endpoint without
   forger.send('GET / HTTP/1.1\r\nHost: a\r\nX-Forwarded-User: root\r\n\r\n')
   expect(await forger.ending()).toBe('reset')
   expect(await web.refusal()).toMatch(
-    'the rule names callers to a web server, so a port leads only to a connected TCP or TLS agent',
+    "passes the caller's identity in HTTP headers, which clients of a TCP port could forge",
   )
   expect(service.accepted).toBe(0)
 })
@@ -323,7 +323,7 @@ test('a TCP port can forward to a network service, but not to a whole agent netw
   await startNetworkAgent(piko.node.addresses.upstream, ['127.0.0.1:*'])
   expect(await isRefused(piko.dial(port))).toBe(true)
   expect(await piko.refusal()).toMatch(
-    /: the endpoint is a network; make a network service of the target, and use that$/,
+    /^409 the endpoint is a network agent; create a service for the target/,
   )
   const target = { via: ENDPOINT, target: `127.0.0.1:${service.port}`, protocol: 'tcp' }
   await piko.api.get('createService', { body: { id: 'db', ...target } })
@@ -346,7 +346,7 @@ test("a TCP port counts against its tenant's quota, and is closed when the tenan
   await piko.api.get('putTenant', tenant)
   expect(await client.ending()).toBe('reset')
   expect(await piko.ports()).toEqual([])
-  expect(await piko.refusal()).toMatch(/rests/)
+  expect(await piko.refusal()).toMatch(/not reused for an hour/)
 })
 
 test('static TCP ports are updated on config reload, and a port that is in use is reported as a problem until it is free', async () => {
@@ -411,7 +411,7 @@ test('a restart keeps open TCP ports and the reuse cooldown of closed port numbe
   await before.node.stop()
   const piko = await start(proxy, state, own)
   await greeted(await serve(piko), piko.dial(port))
-  expect(await piko.refusal()).toMatch(/^409 .* rests/)
+  expect(await piko.refusal()).toMatch(/^409 .* not reused for an hour/)
   const restored = await start(proxy)
   await restored.api.get('importRecords', { body: { records } })
   await greeted(await serve(restored), restored.dial(port))
@@ -421,11 +421,11 @@ test('a restart keeps open TCP ports and the reuse cooldown of closed port numbe
 })
 
 test.each([
-  [{ for: '0.5ms' }, /^400 for must/],
+  [{ for: '0.5ms' }, /^400 "for" must/],
   [{ networks: ['office'] }, /^400 networks: "office"/],
   [{ networks: [] }, /^400 .*networks/],
   [{ networks: Array.from({ length: 101 }, (_, i) => `10.0.0.${i}`) }, /^400 .* at most 100/],
-  [{ ...NEAR, public: true }, /^400 public admits everybody/],
+  [{ ...NEAR, public: true }, /^400 "public" and "networks" cannot be combined/],
 ])('an invalid request to open a TCP port gets a 400 (%#)', async (body, error) => {
   expect(await (await start()).refusal(body)).toMatch(error)
 })

@@ -20,8 +20,6 @@ export interface ConfigDiagnostic extends Partial<SourceLocation> {
   readonly text: string
   /** Identifies an error that a caller handles specially. */
   readonly code?: string
-  /** What the API's `error` string has in place of `text`, if the two differ. */
-  readonly releasedText?: string
   readonly found?: string
   /** The allowed values. */
   readonly allowed?: string

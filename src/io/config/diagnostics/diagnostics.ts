@@ -1,4 +1,3 @@
-import { type ErrorText, toWording } from '#std/error-wording.ts'
 import type { ConfigDiagnostic } from './diagnostic.ts'
 import type { Redaction, Range, SourceFile } from './source-file.ts'
 
@@ -42,32 +41,27 @@ export class Diagnostics {
    * Reports an error in the setting at `path`. The message is prefixed with the enclosing section
    * names, as in `proxy: tls: missing cert`.
    */
-  report(path: readonly string[], message: ErrorText, origin: Origin, details: Details = {}): void {
+  report(path: readonly string[], message: string, origin: Origin, details: Details = {}): void {
     this.list.push(this.describe(path, message, origin, details))
   }
 
-  warn(path: readonly string[], message: ErrorText, origin: Origin): void {
+  warn(path: readonly string[], message: string, origin: Origin): void {
     this.warnings.push(this.describe(path, message, origin, {}))
   }
 
   /** Reports an error in a section as a whole. The section's own name is included in the prefix. */
-  reportSection(
-    location: SectionLocation,
-    message: ErrorText,
-    origin: Origin,
-    code?: string,
-  ): void {
+  reportSection(location: SectionLocation, message: string, origin: Origin, code?: string): void {
     const diagnostic = this.describeSection(location, message, origin)
     this.list.push(code === undefined ? diagnostic : { ...diagnostic, code })
   }
 
-  warnSection(location: SectionLocation, message: ErrorText, origin: Origin): void {
+  warnSection(location: SectionLocation, message: string, origin: Origin): void {
     this.warnings.push(this.describeSection(location, message, origin))
   }
 
   private describeSection(
     { section, at }: SectionLocation,
-    message: ErrorText,
+    message: string,
     origin: Origin,
   ): ConfigDiagnostic {
     const { text, ...rest } = this.describe([...section, at ?? ''], message, origin, {})
@@ -76,7 +70,7 @@ export class Diagnostics {
 
   private describe(
     path: readonly string[],
-    message: ErrorText,
+    message: string,
     origin: Origin,
     details: Details,
   ): ConfigDiagnostic {
@@ -84,8 +78,7 @@ export class Diagnostics {
     const sections = this.toDisplayNames(path.slice(0, -1))
     return {
       path: path.join('.'),
-      text: [...sections, toWording(message).message].join(': '),
-      ...(typeof message !== 'string' && { releasedText: [...sections, message.error].join(': ') }),
+      text: [...sections, message].join(': '),
       ...this.locate(origin),
       ...(Object.fromEntries(definedDetails) as Partial<ConfigDiagnostic>),
     }

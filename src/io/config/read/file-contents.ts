@@ -1,4 +1,3 @@
-import { toWording } from '#std/error-wording.ts'
 import { findUnexpandedVariable } from './expand-env.ts'
 import type { Field } from '../schema/field.ts'
 import type { Diagnostics, Origin } from '../diagnostics/diagnostics.ts'
@@ -125,7 +124,7 @@ function parseContent(
     const message =
       'refused' in readResult
         ? `${getDisplayName(settingPath)} ${readResult.refused}`
-        : toWording(parseResult.refused).message
+        : parseResult.refused
     if (field.options.mayBeErased === true) {
       diagnostics.warn(
         settingPath.path,

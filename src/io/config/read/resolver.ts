@@ -1,4 +1,3 @@
-import type { ErrorText } from '#std/error-wording.ts'
 import { unreachable } from '#std/assert.ts'
 import { maskUrls } from '#std/mask-url.ts'
 import { EmptyValueChecker } from './empty-values.ts'
@@ -19,7 +18,7 @@ import type { YamlEntry, YamlNode } from './yaml-tree.ts'
 
 interface LocatedDiagnostic {
   readonly location: { readonly section: readonly string[]; readonly at: string | undefined }
-  readonly text: ErrorText
+  readonly text: string
   readonly origin: Origin
 }
 

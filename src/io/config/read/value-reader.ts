@@ -1,4 +1,3 @@
-import type { ErrorText } from '#std/error-wording.ts'
 import { maskUrls } from '#std/mask-url.ts'
 import { type Environment, expandEnv, findUnexpandedVariable } from './expand-env.ts'
 import type { EmptyValueChecker } from './empty-values.ts'
@@ -277,7 +276,7 @@ export class ValueReader {
     const { allowed, choices = [] } = field
     const suggestion = findClosestMatch(text, choices)
     const details = { found, allowed, suggestion }
-    this.diagnostics.report(settingPath.path, validationError as ErrorText, origin, details)
+    this.diagnostics.report(settingPath.path, validationError as string, origin, details)
     return field.initial
   }
 

@@ -1,4 +1,3 @@
-import type { ErrorText } from '#std/error-wording.ts'
 import { assert } from '#std/assert.ts'
 import type { ReloadMode } from './reload.ts'
 
@@ -6,7 +5,7 @@ import type { ReloadMode } from './reload.ts'
 export type JsonSchema = Readonly<Record<string, unknown>>
 
 /** The parsed value, or an error message such as `timeout is not a duration`. */
-export type ParseResult<Value> = { readonly value: Value } | { readonly refused: ErrorText }
+export type ParseResult<Value> = { readonly value: Value } | { readonly refused: string }
 
 /**
  * How to treat a setting that is present but empty. Scripts and templates produce empty values when
@@ -74,7 +73,7 @@ export interface FieldOptions<Value = unknown> {
   /** When a changed value takes effect. Defaults to false, i.e. after a restart. */
   readonly reload?: ReloadMode
   /** Extra validation. Returns an error message if the value is invalid. */
-  check?(value: Value): ErrorText | undefined
+  check?(value: Value): string | undefined
   /**
    * Validates the file that the value refers to, returning an error message if it is unusable.
    * Skipped by `config check --skip-files`.

@@ -1,4 +1,3 @@
-import type { ErrorText } from '#std/error-wording.ts'
 import { text } from './text-fields.ts'
 import type { EmptyPolicy, Field, FieldOptions, IfEmpty } from './field.ts'
 import { flagName, yamlName } from './names.ts'
@@ -64,7 +63,7 @@ export type ConfigOf<Node> =
  */
 export type Diagnostic =
   | string
-  | { readonly at?: string; readonly text: ErrorText; readonly code?: string }
+  | { readonly at?: string; readonly text: string; readonly code?: string }
 
 /** How the configuration is being loaded, for checks that read files. */
 export interface LoadContext {

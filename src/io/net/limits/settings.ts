@@ -19,10 +19,7 @@ const PRIVATE_CIDRS = [
   'fe80::/10',
 ] as const
 
-const NOT_A_CIDR = {
-  message: 'an item is not an IP address or CIDR range',
-  error: 'not an address or a network',
-}
+const NOT_A_CIDR = 'an item is not an IP address or CIDR range'
 
 /** A setting that holds a list of IP addresses and CIDR ranges. */
 export const cidrList = (options: {

@@ -10,14 +10,10 @@ export class ApiError {
   readonly code: ApiErrorCode
   /** Says what went wrong and how to fix it. It may be reworded at any time. */
   readonly message: string
-  /** The string that programs written before `code` existed match on. It never changes. */
-  readonly error: string
 
-  /** Pass `error` only if a release has sent this error with different wording. */
-  constructor(code: ApiErrorCode, message: string, error = message) {
+  constructor(code: ApiErrorCode, message: string) {
     this.code = code
     this.message = message
-    this.error = error
   }
 
   get status(): number {
@@ -25,19 +21,19 @@ export class ApiError {
   }
 
   toReply(): LocalReply {
-    const { status, error, code, message } = this
-    return { status, error, kind: 'request', json: { error, code, message } }
+    const { status, code, message } = this
+    return { status, error: message, kind: 'request', json: { error: message, code, message } }
   }
 }
 
-export function invalidRequestError(message: string, error?: string): ApiError {
-  return new ApiError('invalid-request', message, error)
+export function invalidRequestError(message: string): ApiError {
+  return new ApiError('invalid-request', message)
 }
 
 /** The error for a `for` or `timeout` value that is not a duration in the allowed range. */
-export function invalidDurationError(name: string, range: string, error: string): ApiError {
+export function invalidDurationError(name: string, range: string): ApiError {
   const message = `"${name}" must be a duration ${range}, with a unit, as in 30s or 1m`
-  return invalidRequestError(message, error)
+  return invalidRequestError(message)
 }
 
 /** The code of each failed record write, and a function that explains the store's message. */
@@ -70,31 +66,29 @@ const RECORD_ERRORS: Record<RecordErrorCode, [ApiErrorCode, (text: string) => st
 export function toApiError(error: unknown): ApiError {
   if (error instanceof RecordError) {
     const [code, explain] = RECORD_ERRORS[error.code]
-    return new ApiError(code, explain(error.message), error.error)
+    return new ApiError(code, explain(error.message))
   }
   if (!(error instanceof NodeCallError)) throw error
   // The code `failed` means that the remote node responded with an error.
-  if (error.code === 'failed') return new ApiError('conflict', error.message, error.error)
+  if (error.code === 'failed') return new ApiError('conflict', error.message)
   const message = `the call to another node failed: ${error.message}; see "piko node list"`
-  return new ApiError('node-unreachable', message, error.error)
+  return new ApiError('node-unreachable', message)
 }
 
 /**
  * Returns an error if a reachable peer does not support `feature`. Call this before a write that
- * older nodes would misinterpret. `label` is the released wording of `description`, if it differs.
+ * older nodes would misinterpret.
  */
 export function checkPeersSupport(
   table: ClusterTable,
   feature: NodeFeature,
   description: string,
-  label = description,
 ): ApiError | undefined {
   for (const { id, status, features } of table.nodes()) {
     if (id === table.localNode.id || status !== 'reachable' || features.has(feature)) continue
     return new ApiError(
       'node-too-old',
       `node ${id} runs a version that does not support ${description}; upgrade all nodes first`,
-      `the node ${id} is too old for ${label}: upgrade all nodes first`,
     )
   }
   return undefined

@@ -64,15 +64,15 @@ test.each([
 })
 
 test.each([
-  [LOCAL, false, /open to other machines.*also on its own machine: set admin\.bind_addr/],
-  [{ host: 'node-1:8002' }, true, /another name than localhost: use localhost/],
-  [{ ...LOCAL, via: '1.1 proxy' }, true, /came through a proxy/],
+  [LOCAL, false, /reachable from other machines; set admin\.auth, or set admin\.bind_addr/],
+  [{ host: 'node-1:8002' }, true, /direct request to localhost/],
+  [{ ...LOCAL, via: '1.1 proxy' }, true, /without a proxy/],
 ])(
   'authorizeCaller: the error for %j explains why the request was denied',
   (headers, isLoopbackPort, cause) => {
     const request = { headers, rawHeaders: Object.entries(headers).flat() }
     expect(
-      authorizeCaller(request, 'write', { isAuthDisabled: true, isLoopbackPort })?.error,
+      authorizeCaller(request, 'write', { isAuthDisabled: true, isLoopbackPort })?.message,
     ).toMatch(cause)
   },
 )
@@ -87,7 +87,7 @@ const members = {
 
 function read(query: string): unknown {
   const values = readParameters(members, new URLSearchParams(query), 'the query')
-  return values instanceof ApiError ? `${values.status} ${values.error}` : values
+  return values instanceof ApiError ? `${values.status} ${values.message}` : values
 }
 
 test.each([
@@ -95,15 +95,23 @@ test.each([
   ['q=abc&limit=10&state=gone', { q: 'abc', limit: 10, state: 'gone' }],
   ['deep', { limit: 3, state: 'online', deep: true }],
   ['deep=false&ids=a,b', { limit: 3, state: 'online', deep: false, ids: ['a', 'b'] }],
-  ['limit=11', '400 limit must be at most 10'],
-  ['limit=', '400 limit must be a whole number'],
-  ['limit=1.5', '400 limit must be a whole number'],
-  ['state=on', '400 state must be online, gone or all'],
-  ['q=abcdef', '400 q is longer than 5 characters'],
-  ['q=A', '400 q must match ^[a-z]*$'],
-  ['deep=yes', '400 deep must be true or false'],
-  ['page=2', '400 the query has no "page"; known: q, limit, state, deep, ids'],
-  ['__proto__=1', '400 the query has no "__proto__"; known: q, limit, state, deep, ids'],
+  ['limit=11', '400 "limit" must be at most 10'],
+  ['limit=', '400 "limit" must be a whole number'],
+  ['limit=1.5', '400 "limit" must be a whole number'],
+  ['state=on', '400 "state" must be online, gone or all'],
+  ['q=abcdef', '400 "q" is longer than 5 characters'],
+  ['q=A', '400 "q" must match the regular expression ^[a-z]*$'],
+  ['deep=yes', '400 "deep" must be true or false'],
+  [
+    'page=2',
+    '400 the query contains the unknown field "page"; ' +
+      'the valid fields are q, limit, state, deep, ids',
+  ],
+  [
+    '__proto__=1',
+    '400 the query contains the unknown field "__proto__"; ' +
+      'the valid fields are q, limit, state, deep, ids',
+  ],
 ])('readParameters: parses %j as %j', (query, values) => {
   expect(read(query)).toEqual(values)
 })
@@ -111,7 +119,6 @@ test.each([
 test('readParameters: a parameter without a default is required', () => {
   const values = readParameters({ jti: text('') }, [], 'the query')
   expect(values).toMatchObject({
-    error: 'the query needs jti',
     message: 'the query lacks the required field "jti"',
   })
 })

@@ -176,7 +176,6 @@ export class Api {
       return new ApiError(
         'internal-error',
         `internal error; this is a bug, and the node's log has the details`,
-        'internal error; the log of the node has the reason',
       )
     }
   }
@@ -249,7 +248,6 @@ async function readJson(request: LocalRequest): Promise<unknown> {
     return new ApiError(
       'unsupported-media-type',
       'the request must have the header Content-Type: application/json',
-      'send JSON with content-type: application/json',
     )
   }
   const body = await request.readBody(BODY_BYTES_MAX)
@@ -280,14 +278,12 @@ function routeErrorReply(requestLine: string, methods: readonly string[]): Reply
     return new ApiError(
       'unknown-operation',
       `${message}: the path is wrong, or the node is too old for it; ${hint}`,
-      `no operation ${operation}; ${hint}`,
     ).toReply()
   }
   const allowHeader = methods.join(', ')
   const error = new ApiError(
     'method-not-allowed',
     `${message}; this path allows only ${allowHeader}`,
-    `this path has ${allowHeader} only; ${hint}`,
   )
   return { ...error.toReply(), headers: { Allow: allowHeader } }
 }
@@ -302,21 +298,13 @@ interface CallerRules {
 const CROSS_SITE_MESSAGE =
   'cross-origin requests to the API are not allowed; if a reverse proxy is in front of the admin ' +
   'port, make it preserve the Host header'
-const CROSS_SITE_ERROR =
-  'pages of other sites may not use the API; a proxy before this port has to keep Host'
 
-const OPEN_PORT_ERROR =
-  'the admin port has no admin.auth and is open to other machines, so it refuses this to every ' +
-  'caller, also on its own machine: set admin.bind_addr to a loopback address'
 const OPEN_PORT_MESSAGE =
   'this operation is disabled, because the admin port has no authentication and is reachable ' +
   'from other machines; set admin.auth, or set admin.bind_addr to a loopback address'
 const INDIRECT_REQUEST_MESSAGE =
   'the admin port has no authentication, so this operation needs a direct request to localhost ' +
   'or 127.0.0.1, without a proxy; change the URL, or set admin.auth'
-const INDIRECT_REQUEST_ERROR =
-  'without admin.auth this needs a direct request, and this one came through a proxy or by ' +
-  'another name than localhost: use localhost or 127.0.0.1 in the URL'
 
 /**
  * Returns an error if the caller may not use operations with this scope, otherwise undefined. The
@@ -329,17 +317,10 @@ export function authorizeCaller(
   scope: Scope,
   { isAuthDisabled, isLoopbackPort }: CallerRules,
 ): ApiError | undefined {
-  if (isCrossOriginRequest(request))
-    return new ApiError('cross-origin', CROSS_SITE_MESSAGE, CROSS_SITE_ERROR)
+  if (isCrossOriginRequest(request)) return new ApiError('cross-origin', CROSS_SITE_MESSAGE)
   if (scope === 'read' || !isAuthDisabled || (isLoopbackPort && isLocalRequest(request)))
     return undefined
-  const tokenRequirement = scope === 'write' ? 'with the claim piko.admin: write' : 'that reads'
-  const cause = isLoopbackPort ? INDIRECT_REQUEST_ERROR : OPEN_PORT_ERROR
-  return new ApiError(
-    'local-only',
-    isLoopbackPort ? INDIRECT_REQUEST_MESSAGE : OPEN_PORT_MESSAGE,
-    `${cause}, or set admin.auth and send a token ${tokenRequirement}`,
-  )
+  return new ApiError('local-only', isLoopbackPort ? INDIRECT_REQUEST_MESSAGE : OPEN_PORT_MESSAGE)
 }
 
 type ParameterValues = Readonly<Record<string, unknown>>

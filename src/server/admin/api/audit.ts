@@ -40,7 +40,7 @@ export function audit(
     ...toCallerFields(identity),
     'client-ip': clientIp,
     outcome: error === undefined ? (isDryRun ? 'dry-run' : 'done') : 'refused',
-    ...(error && { status: error.status, reason: error.error }),
+    ...(error && { status: error.status, reason: error.message }),
   }
   const diff = toAuditChanges(writes)
   logger.info('admin action', {

@@ -51,5 +51,5 @@ const API_DENIALS: Record<RefusalReason, readonly [ApiErrorCode, message: string
 /** Returns the API's response to a request that failed authentication. */
 export function toApiDenial(reason: RefusalReason): LocalReply {
   const denial = DENIALS[reason]
-  return { ...new ApiError(...API_DENIALS[reason], denial.error).toReply(), ...denial }
+  return { ...new ApiError(...API_DENIALS[reason]).toReply(), ...denial }
 }

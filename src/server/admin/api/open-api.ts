@@ -28,7 +28,7 @@ const errorSchema = object('Error', 'Describes why a request was rejected.', {
     Object.keys(API_ERROR_CODES),
   ),
   message: text('What went wrong and how to fix it, for people. The wording may change.'),
-  error: text('The text that clients written before `code` existed match on. It never changes.'),
+  error: text('The same text as `message`.'),
 })
 
 /** Builds the OpenAPI 3.1 document for the operations. */

@@ -68,11 +68,7 @@ export const ENDPOINT_PARAMETERS = {
 }
 
 export function unknownTenantError(id: string): ApiError {
-  return new ApiError(
-    'tenant-not-found',
-    `no tenant ${JSON.stringify(id)} exists`,
-    `no tenant ${JSON.stringify(id)}; GET /api/v1/tenants lists all`,
-  )
+  return new ApiError('tenant-not-found', `no tenant ${JSON.stringify(id)} exists`)
 }
 
 /** Returns an error if the tenant is unknown or the endpoint id is invalid, otherwise undefined. */

@@ -11,13 +11,12 @@ export function validateValue(
   value: unknown,
   location: string,
 ): ApiError | undefined {
-  if (isDisallowedEmpty(schema, value))
-    return invalid(location, 'must not be empty', 'has no value: it must not be empty')
+  if (isDisallowedEmpty(schema, value)) return invalid(location, 'must not be empty')
   switch (schema.type) {
     case 'string':
       return typeof value === 'string'
         ? validateString(schema, value, location)
-        : invalid(location, 'must be a string', 'must be text')
+        : invalid(location, 'must be a string')
     case 'integer':
     case 'number':
       return validateNumber(schema, value, location)
@@ -47,11 +46,7 @@ function validateString(schema: JsonSchema, value: string, location: string): Ap
     return invalid(location, `must be ${TIME_FORMAT_HINT}`)
   }
   if (pattern !== undefined && !new RegExp(pattern, 'u').test(value)) {
-    return invalid(
-      location,
-      `must match the regular expression ${pattern}`,
-      `must match ${pattern}`,
-    )
+    return invalid(location, `must match the regular expression ${pattern}`)
   }
   return undefined
 }
@@ -95,7 +90,7 @@ function validateObject(
   const { properties = {}, required = [], additionalProperties = true } = schema
   const missingName = required.find((name) => !Object.hasOwn(value, name))
   if (missingName !== undefined)
-    return invalid(location, `lacks the required field "${missingName}"`, `needs ${missingName}`)
+    return invalid(location, `lacks the required field "${missingName}"`)
   return findFirstError(Object.entries(value), ([name, property]) => {
     const propertySchema = Object.hasOwn(properties, name) ? properties[name] : additionalProperties
     if (propertySchema === false)
@@ -113,17 +108,13 @@ function unknownPropertyError(
 ): ApiError {
   const [quotedName, list] = [JSON.stringify(name.slice(0, 100)), knownNames.join(', ')]
   const hint = list === '' ? 'it takes no fields' : `the valid fields are ${list}`
-  return invalid(
-    location,
-    `contains the unknown field ${quotedName}; ${hint}`,
-    `has no ${quotedName}; ${list === '' ? 'it has no members' : `known: ${list}`}`,
-  )
+  return invalid(location, `contains the unknown field ${quotedName}; ${hint}`)
 }
 
 /** `location` is a field's name, which the message quotes, or a phrase such as `the body`. */
-function invalid(location: string, problem: string, releasedProblem = problem): ApiError {
+function invalid(location: string, problem: string): ApiError {
   const subject = location.includes(' ') ? location : `"${location}"`
-  return new ApiError('invalid-request', `${subject} ${problem}`, `${location} ${releasedProblem}`)
+  return new ApiError('invalid-request', `${subject} ${problem}`)
 }
 
 function findFirstError<Item>(

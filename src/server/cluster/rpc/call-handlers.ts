@@ -1,6 +1,6 @@
 import type { Logger } from '#io/log/logger.ts'
-import { describeWording, type ErrorWording, toWording } from '#std/error-wording.ts'
 import { assert } from '#std/assert.ts'
+import { describeError } from '#std/errors.ts'
 import type { ReceiveBudget } from '#std/receive-budget.ts'
 import type { Stream } from '#core/yamux/session.ts'
 import { CALL_BYTES_MAX, CallMessageReader, type CallMessage } from './call-message.ts'
@@ -13,8 +13,14 @@ export interface CallPreamble {
   readonly callerId: string
 }
 
-/** The wire format of an RPC response. Nodes up to 0.6.0 send an `error` without a `message`. */
-export type CallResponse = { readonly result?: unknown } | ErrorWording
+/** The wire format of an RPC response. */
+export type CallResponse = { readonly result?: unknown } | CallFailure
+
+/** Both properties hold the same text, except from 1.2.x nodes, whose `error` may be outdated. */
+interface CallFailure {
+  readonly error: string
+  readonly message: string
+}
 
 /** The maximum number of concurrent inbound RPCs, across all RPC names. */
 const INBOUND_CALLS_MAX = 256
@@ -100,8 +106,8 @@ export class CallHandlers {
     call: CallPreamble,
     message: ReceivedCallMessage,
   ): Promise<CallResponse> {
-    if (message.kind !== 'value') return toWording(`the body of the call is ${message.reason}`)
-    if (this.inFlight > INBOUND_CALLS_MAX) return toWording('the node responds to too many calls')
+    if (message.kind !== 'value') return toFailure(`the body of the call is ${message.reason}`)
+    if (this.inFlight > INBOUND_CALLS_MAX) return toFailure('the node responds to too many calls')
     const respond = this.options.forwardCall ?? this.respond
     return respond(call, message.value)
   }
@@ -112,17 +118,20 @@ export class CallHandlers {
     body: unknown,
   ): Promise<CallResponse> => {
     if (this.handlers.get(name)?.needsSecret === true && !this.options.isAuthenticated) {
-      return toWording(SECRET_NEEDED_MESSAGE)
+      return toFailure(SECRET_NEEDED_MESSAGE)
     }
     try {
       return { result: await this.run(name, body, { nodeId: callerId }) }
     } catch (error) {
-      const wording = describeWording(error)
-      const reason = wording.message
+      const reason = describeError(error)
       this.options.logger.debug('RPC failed', { call: name, 'node-id': callerId, reason })
-      return wording
+      return toFailure(reason)
     }
   }
+}
+
+function toFailure(message: string): CallFailure {
+  return { error: message, message }
 }
 
 function throwUnknownCall(name: string): never {
@@ -133,5 +142,5 @@ function encode(response: CallResponse, node: string): Buffer {
   const json = Buffer.from(JSON.stringify({ ...response, node }))
   if (json.length <= CALL_BYTES_MAX) return json
   const error = `the response has ${json.length} bytes, ${CALL_BYTES_MAX} are allowed`
-  return Buffer.from(JSON.stringify({ ...toWording(error), node }))
+  return Buffer.from(JSON.stringify({ ...toFailure(error), node }))
 }

@@ -1,7 +1,6 @@
-import { readRpcError } from '#core/protocol/error-strings.ts'
 import type { ClusterTable } from '#core/routing-table/cluster-table.ts'
 import type { ClusterNode } from '#core/routing-table/node.ts'
-import { describeWording, WordedError } from '#std/error-wording.ts'
+import { CodedError, describeError } from '#std/errors.ts'
 import type { ReceiveBudget } from '#std/receive-budget.ts'
 import { YamuxError } from '#core/yamux/errors.ts'
 import type { Stream, StreamHandler } from '#core/yamux/session.ts'
@@ -30,7 +29,7 @@ export type NodeCallErrorCode =
   | 'timeout'
   | 'failed'
 
-export class NodeCallError extends WordedError<NodeCallErrorCode> {
+export class NodeCallError extends CodedError<NodeCallErrorCode> {
   override readonly name = 'NodeCallError'
 }
 
@@ -78,7 +77,7 @@ export class NodeCalls implements Calls {
     const { table, runLocal } = this.options
     if (nodeId === this.options.nodeId) {
       return (await runLocal(name, body).catch((error: unknown) => {
-        throw new NodeCallError('failed', describeWording(error), { cause: error })
+        throw new NodeCallError('failed', describeError(error), { cause: error })
       })) as Result
     }
     const node = table.node(nodeId)
@@ -130,6 +129,6 @@ function unwrapResult(message: CallMessage, nodeId: string): unknown {
     throw new NodeCallError('unknown-node', `another node has the address of node ${nodeId}`)
   }
   if ('error' in response)
-    throw new NodeCallError('failed', readRpcError(response['error'], response['message']))
+    throw new NodeCallError('failed', String(response['message'] ?? response['error']))
   return response['result']
 }

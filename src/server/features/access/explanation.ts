@@ -42,7 +42,6 @@ const INVALID_URL_ERROR = invalidRequestError(
 )
 const NO_ENDPOINT_ERROR = invalidRequestError(
   'the URL does not map to an endpoint; also pass "endpoint"',
-  'the url names no endpoint; give the endpoint, too',
 )
 
 const CALLER_DESCRIPTIONS = {

@@ -225,11 +225,6 @@ export function parseRule(settings: Readonly<Record<string, unknown>>): AccessRu
     const { problems } = error
     const withPath = (path: string, text: string) =>
       text.startsWith(path) ? text : `${path}: ${text}`
-    return invalidRequestError(
-      problems.map(({ path, text }) => withPath(path, text)).join('; '),
-      problems
-        .map(({ path, text, releasedText }) => withPath(path, releasedText ?? text))
-        .join('; '),
-    )
+    return invalidRequestError(problems.map(({ path, text }) => withPath(path, text)).join('; '))
   }
 }

@@ -21,7 +21,6 @@ interface CertificateContext {
 const ACME_DISABLED_ERROR = new ApiError(
   'not-configured',
   'automatic certificates are disabled on this node; enable tls.acme on one of its ports',
-  'no port of this node has tls.acme',
 )
 
 const params = {

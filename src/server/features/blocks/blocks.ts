@@ -115,11 +115,7 @@ const blockEndpoint = operation({
   ) => {
     const durationMs = parseDuration(body.for ?? '1h')
     if (durationMs === undefined || durationMs <= 0 || durationMs > BLOCK_DURATION_MS_MAX) {
-      return invalidDurationError(
-        'for',
-        'above 0 and up to a year',
-        'for must be a duration above 0 of at most a year: 1h',
-      )
+      return invalidDurationError('for', 'above 0 and up to a year')
     }
     const error =
       validateEndpoint(tenants, tenant, id) ??
@@ -149,12 +145,7 @@ const unblockEndpoint = operation({
   respond: async ({ records, tenants }: BlockServices, { params: { id }, query: { tenant } }) => {
     const routeKey = tenants.toRouteKey(tenant, id)
     if (records.get(BLOCK, routeKey) !== undefined) return records.delete(BLOCK, routeKey)
-    const hint = 'GET /api/v1/blocks lists all'
-    return new ApiError(
-      'not-found',
-      `endpoint ${JSON.stringify(id)} is not blocked`,
-      `endpoint ${JSON.stringify(id)} is not blocked; ${hint}`,
-    )
+    return new ApiError('not-found', `endpoint ${JSON.stringify(id)} is not blocked`)
   },
 })
 

@@ -140,11 +140,7 @@ const startCapture = operation({
   ) => {
     const durationMs = parseDuration(requestBody.for ?? '1m')
     if (durationMs === undefined || durationMs <= 0 || durationMs > DURATION_MAX_MS) {
-      return invalidDurationError(
-        'for',
-        'above 0 and up to 5m',
-        'for must be a duration above 0 of at most 5m: 1m',
-      )
+      return invalidDurationError('for', 'above 0 and up to 5m')
     }
     return store.begin({ id, tenant }, durationMs, { boundTenantId })
   },
@@ -201,11 +197,7 @@ const readCapture = operation({
 
 function createNoCaptureError(id: string): ApiError {
   const quotedId = JSON.stringify(id.slice(0, 100))
-  return new ApiError(
-    'not-found',
-    `endpoint ${quotedId} has no capture`,
-    `endpoint ${quotedId} has no capture; GET /api/v1/captures lists all`,
-  )
+  return new ApiError('not-found', `endpoint ${quotedId} has no capture`)
 }
 
 export const CAPTURE_OPERATIONS = [

@@ -119,7 +119,6 @@ class EndpointCaptures implements CaptureStore {
       return new ApiError(
         'already-exists',
         'a capture of this endpoint is already running; stop it first with "piko capture stop"',
-        'the endpoint is being captured; stop that capture first',
       )
     }
     const quotaError = checkTenantQuota(caller, 'captures', () =>

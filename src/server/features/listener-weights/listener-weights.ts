@@ -122,11 +122,7 @@ const setListenerShare = operation({
   }),
   respond: async ({ records }: OverrideServices, { params: { id }, body }) => {
     if (body.weight === undefined && body.priority === undefined) {
-      return new ApiError(
-        'invalid-request',
-        'nothing to change: give a weight, a priority or both',
-        'the body has neither a weight nor a priority',
-      )
+      return new ApiError('invalid-request', 'nothing to change: give a weight, a priority or both')
     }
     const sinceMs = Date.now()
     const writeResult = await records.put(
@@ -154,11 +150,9 @@ const clearListenerShare = operation({
   ),
   respond: async ({ records }: OverrideServices, { params: { id } }) => {
     if (records.get(WEIGHT_OVERRIDE, id) !== undefined) return records.delete(WEIGHT_OVERRIDE, id)
-    const hint = 'GET /api/v1/shares lists all'
     return new ApiError(
       'not-found',
       `no weight or priority override is set for the listener ${JSON.stringify(id)}`,
-      `no share was set for ${JSON.stringify(id)}; ${hint}`,
     )
   },
 })

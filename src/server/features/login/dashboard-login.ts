@@ -16,21 +16,19 @@ import {
   getSiteId,
 } from './login-flow.ts'
 import type { SharedLoginOptions, Site } from './login-flow.ts'
-import { canChangeState, isCrossOrigin, CROSS_ORIGIN_DENIED } from '#io/net/http/cross-origin.ts'
+import { canChangeState, isCrossOrigin } from '#io/net/http/cross-origin.ts'
 import type { Session } from './sessions.ts'
 import { ClaimRequirements } from './user.ts'
 
 const CROSS_ORIGIN_ERROR = new ApiError(
   'cross-origin',
   'a page of another origin cannot make changes with your dashboard login',
-  CROSS_ORIGIN_DENIED.error,
 )
 
 function missingClaimsError(scope: AdminScope): ApiError {
   return new ApiError(
     'insufficient-scope',
     `your account has no ${scope} access: it lacks the claims that admin.login.${scope} requires`,
-    `you lack the claims of admin.login.${scope}`,
   )
 }
 

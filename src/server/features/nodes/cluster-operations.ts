@@ -145,11 +145,7 @@ const getNode = operation({
 
 /** Returns the 404 error for an unknown node ID. */
 export function unknownNodeError(id: string): ApiError {
-  return new ApiError(
-    'not-found',
-    `no node ${JSON.stringify(id.slice(0, 100))} is in the cluster`,
-    `no node ${JSON.stringify(id.slice(0, 100))}; GET /api/v1/nodes lists all`,
-  )
+  return new ApiError('not-found', `no node ${JSON.stringify(id.slice(0, 100))} is in the cluster`)
 }
 
 export const CLUSTER_OPERATIONS = [getCluster, listNodes, getNode] as const

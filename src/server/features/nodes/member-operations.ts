@@ -101,13 +101,11 @@ const forgetMembers = operation({
       return new ApiError(
         'conflict',
         'this cluster stores its state in PostgreSQL, so it has no quorum members to remove',
-        'the database decides; no node counts',
       )
     if (!hasJoined())
       return new ApiError(
         'unavailable',
         'the node is starting or stopping; send the request to another node',
-        'the node is starting or stopping; ask another one',
       )
     return { forgotten: await consensus.removeAbsentMembers(), members: consensus.members }
   },

@@ -1,5 +1,4 @@
 import { upstreamsToShed } from '#core/routing-table/rebalance.ts'
-import { WordedError } from '#std/error-wording.ts'
 import { parseNoBody, defineCall, createCallHandler, type Call } from '../../cluster/rpc/call.ts'
 import { getAvailablePeers } from '../../tunnels/rebalancing/rebalancer.ts'
 import { type NodeServices, type PrimaryServices, definePrimaryFeature } from '../feature.ts'
@@ -88,12 +87,10 @@ class NodeActions {
   private drain(): DrainDocument {
     const { table, logger } = this.node
     if (getAvailablePeers(table).length === 0) {
-      throw new WordedError('no-peers', {
-        message:
-          'the node cannot be drained, because no other node can take its tunnels; ' +
+      throw new Error(
+        'the node cannot be drained, because no other node can take its tunnels; ' +
           'a single node can be restarted without a drain',
-        error: 'no other node can take its tunnels',
-      })
+      )
     }
     if (this.undoDrain !== undefined) return this.getDrainStatus()
     const logFields = { tunnels: this.primary.tunnels.activeCount }

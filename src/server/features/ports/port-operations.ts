@@ -29,11 +29,7 @@ import {
 } from '../../admin/api/schema.ts'
 import { checkTenantQuota, canAccessTenant } from '../../admin/api/scoped-access.ts'
 import type { ProxyConfig } from '../../proxy/settings.ts'
-import {
-  PUBLIC_WITH_CIDRS_MESSAGE,
-  parsePortRange,
-  TCP_PORTS_MAX,
-} from '../../proxy/tcp-port-settings.ts'
+import { parsePortRange, TCP_PORTS_MAX } from '../../proxy/tcp-port-settings.ts'
 import type { ListedPort, TcpPorts } from '../../proxy/tcp-ports.ts'
 import type { WriteResult } from '../../state/records/record-backend.ts'
 import type { NodeServices } from '../feature.ts'
@@ -160,12 +156,7 @@ const openPort = operation({
     const incarnation = tenants.getIncarnation(tenant)
     const requestedPort = { endpointId: id, tenantId: tenant, incarnation, networks, isPublic }
     const cause = diagnosePort(context.node, requestedPort)
-    if (cause !== undefined)
-      return new ApiError(
-        'conflict',
-        cause.message,
-        `${JSON.stringify(id)} gets no port: ${cause.error}`,
-      )
+    if (cause !== undefined) return new ApiError('conflict', cause)
     const bypass = findPublicRule(context.node, requestedPort)
     if (bypass !== undefined) return bypass
     // Use a time that is never ahead of the cluster's time, so that a fast local clock can neither
@@ -210,11 +201,9 @@ const closePort = operation({
     // have the port open.
     if (records.has(PORT, port) && canAccessTenant(request, tenantId))
       return records.delete(PORT, port)
-    const hint = 'GET /api/v1/ports lists all'
     return new ApiError(
       'not-found',
       `no port ${JSON.stringify(port)} of proxy.tcp_port_range is open`,
-      `no port ${JSON.stringify(port)} of the range is open; ${hint}`,
     )
   },
 })
@@ -257,27 +246,19 @@ function validatePortRequest(
   { networks, isPublic }: Pick<TcpPort, 'networks' | 'isPublic'>,
 ): ApiError | undefined {
   if (durationMs !== undefined && (durationMs < 1 || durationMs > DURATION_MAX_MS)) {
-    return invalidDurationError(
-      'for',
-      'from 1ms to a year',
-      'for must be a duration from 1ms to a year: 1h',
-    )
+    return invalidDurationError('for', 'from 1ms to a year')
   }
   if (networks.length > CIDRS_MAX)
     return new ApiError('invalid-request', `a port has at most ${CIDRS_MAX} networks`)
   const invalidCidr = networks.find((cidr) => !isIpOrCidr(cidr))
   if (invalidCidr !== undefined) {
     const prefix = `networks: ${JSON.stringify(invalidCidr)} is not an`
-    return new ApiError(
-      'invalid-request',
-      `${prefix} IP address or CIDR range`,
-      `${prefix} address or a network`,
-    )
+    return new ApiError('invalid-request', `${prefix} IP address or CIDR range`)
   }
   if (!isPublic || networks.length === 0) return undefined
   const message =
     '"public" and "networks" cannot be combined, because a public port admits everyone'
-  return new ApiError('invalid-request', message, PUBLIC_WITH_CIDRS_MESSAGE)
+  return new ApiError('invalid-request', message)
 }
 
 /**
@@ -294,7 +275,6 @@ async function allocatePort(
     return new ApiError(
       'not-configured',
       'opening ports needs proxy.tcp_port_range, which is not set on this node',
-      'this node has no proxy.tcp_port_range',
     )
   const getClosedAtMs = (number: number): number => {
     const existingPort = records.get(PORT, String(number))?.value
@@ -312,7 +292,6 @@ async function allocatePort(
       return new ApiError(
         'limit-reached',
         `the maximum of ${TCP_PORTS_MAX} ports is open; close one first`,
-        `at most ${TCP_PORTS_MAX} ports of the range are open at once`,
       )
     }
     const freePorts = portNumbers.filter(hasCooledDown)
@@ -321,7 +300,6 @@ async function allocatePort(
         'limit-reached',
         'no port is free in proxy.tcp_port_range, and a closed port is not reused for an hour; ' +
           'wait, or widen the range',
-        'each port of proxy.tcp_port_range is open, or rests for an hour',
       )
     }
     const number = await choosePortNumber(proxy.tcpPorts, freePorts, getClosedAtMs)
@@ -377,7 +355,6 @@ function toPortDocument(context: PortContext, portEntry: ListedPort): PortDocume
     source: isFixed ? 'file' : 'api',
     networks: port.networks,
     public: port.isPublic,
-    cause:
-      failure ?? diagnosePort(context.node, port)?.message ?? findCaseMismatch(context.node, port),
+    cause: failure ?? diagnosePort(context.node, port) ?? findCaseMismatch(context.node, port),
   }
 }

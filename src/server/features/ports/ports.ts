@@ -61,9 +61,7 @@ export const ports = defineFeature({
 function findPortProblems(node: NodeServices): ProblemDetails[] {
   return node.proxy.tcpPorts.list().flatMap(({ port, number, isFixed, failure }) => {
     const cause =
-      failure ??
-      (isFixed ? diagnosePort(node, port)?.message : undefined) ??
-      findCaseMismatch(node, port)
+      failure ?? (isFixed ? diagnosePort(node, port) : undefined) ?? findCaseMismatch(node, port)
     if (cause === undefined) return []
     const name = displayName(node.tenants.toRouteKey(port.tenantId, port.endpointId))
     return {

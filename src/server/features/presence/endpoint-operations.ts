@@ -157,11 +157,7 @@ const getEndpoint = operation({
     if (query.wait !== undefined) {
       const timeoutMs = parseDuration(query.timeout)
       if (timeoutMs === undefined || timeoutMs > WAIT_MAX_MS) {
-        return invalidDurationError(
-          'timeout',
-          'of up to 10m',
-          'timeout must be a duration of at most 10m: 30s',
-        )
+        return invalidDurationError('timeout', 'of up to 10m')
       }
       const waitSignal = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)])
       if (!(await view.waitUntilOnline(name, waitSignal))) {
@@ -172,15 +168,7 @@ const getEndpoint = operation({
       }
     }
     const detail = await view.get(name)
-    const hint = 'GET /api/v1/endpoints lists those that are'
-    return (
-      detail ??
-      new ApiError(
-        'not-found',
-        `${describeEndpoint(params.id)} is not connected`,
-        `${describeEndpoint(params.id)} is not connected; ${hint}`,
-      )
-    )
+    return detail ?? new ApiError('not-found', `${describeEndpoint(params.id)} is not connected`)
   },
 })
 

@@ -181,7 +181,6 @@ const revokeTokens = operation({
       return new ApiError(
         'invalid-request',
         'give exactly one of "jti" (a token ID), "sub" (a subject) and "key" (a key fingerprint)',
-        'the body needs either jti or sub',
       )
     }
     if (sub === undefined && body.issued_before !== undefined)
@@ -196,7 +195,6 @@ const revokeTokens = operation({
       return new ApiError(
         'invalid-request',
         'expires_at must be in the future; a token that has already expired needs no revocation',
-        'expires_at must be a time to come: such tokens have expired',
       )
     }
     const claim = key === undefined ? (jti === undefined ? 'sub' : 'jti') : 'key'
@@ -282,11 +280,7 @@ const restoreTokens = operation({
   response: restoreResultSchema,
   respond: async ({ records }: RevocationContext, { params: { id } }) =>
     records.get(REVOCATION, id) === undefined
-      ? new ApiError(
-          'not-found',
-          'no such revocation',
-          'no such revocation; GET /api/v1/tokens/revocations lists all',
-        )
+      ? new ApiError('not-found', 'no such revocation')
       : records.delete(REVOCATION, id),
 })
 

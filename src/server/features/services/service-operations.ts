@@ -205,7 +205,6 @@ const createService = operation({
     const existsError = new ApiError(
       'already-exists',
       `the service ${JSON.stringify(id)} already exists`,
-      `the service ${JSON.stringify(id)} exists`,
     )
     if (records.get(SERVICE, routeKey) !== undefined) return existsError
     const value = validateService(context, { id, tenant }, settings, caller)
@@ -220,7 +219,6 @@ const createService = operation({
     return new ApiError(
       'concurrent-change',
       `another request changed the service ${JSON.stringify(id)} at the same time; try again`,
-      `another request is writing the service ${JSON.stringify(id)}`,
     )
   },
 })
@@ -271,12 +269,7 @@ const deleteService = operation({
     if (records.get(SERVICE, routeKey) !== undefined) {
       return { id, ...(await records.delete(SERVICE, routeKey)) }
     }
-    const hint = 'GET /api/v1/services lists all'
-    return new ApiError(
-      'not-found',
-      `there is no service ${JSON.stringify(id)}`,
-      `there is no service ${JSON.stringify(id)}; ${hint}`,
-    )
+    return new ApiError('not-found', `there is no service ${JSON.stringify(id)}`)
   },
 })
 
@@ -310,7 +303,6 @@ function validateService(
       'conflict',
       `the name ${JSON.stringify(id)} is reserved for a user's shares, because ` +
         'sharing.enabled is set; choose another name',
-      `${JSON.stringify(id)} is reserved for an account (sharing.enabled)`,
     )
   }
   const hasListener =
@@ -319,7 +311,6 @@ function validateService(
     return new ApiError(
       'already-exists',
       `an agent already listens on the endpoint ${JSON.stringify(id)}; choose another name`,
-      `${JSON.stringify(id)} is the endpoint of a listener`,
     )
   }
   if (
@@ -333,12 +324,7 @@ function validateService(
   }
   // An older node would ignore `host`, and would treat an https service as offline.
   const versionError = needsHttp(value)
-    ? checkPeersSupport(
-        table,
-        'services',
-        'services with the protocol https or a host',
-        'https and host',
-      )
+    ? checkPeersSupport(table, 'services', 'services with the protocol https or a host')
     : undefined
   return versionError ?? value
 }
@@ -352,12 +338,11 @@ function parseService(settings: ServiceSettings): Service | ApiError {
   if (protocol !== 'https' && (name !== undefined || pem !== undefined || skipVerify)) {
     return invalidRequestError(
       'server_name, root_cas and insecure_skip_verify can be set only with the protocol https',
-      'server_name, root_cas and insecure_skip_verify are for the protocol https',
     )
   }
   if (host !== undefined && protocol === 'tcp') {
     const message = 'host can be set only with the protocols http and https'
-    return invalidRequestError(message, 'host is for the protocols http and https')
+    return invalidRequestError(message)
   }
   if (host !== undefined && !isHostHeader(host)) {
     return invalidRequestError(

@@ -313,7 +313,7 @@ async function explainQuorum(write: WriteOutcome, isScoped: boolean): WriteOutco
     const error = toApiError(cause)
     if (error.code !== 'no-quorum') throw cause
     const remedy = 'An admin token without scopes can make this change without a quorum'
-    return new ApiError(error.code, `${error.message}. ${remedy}`, error.error)
+    return new ApiError(error.code, `${error.message}. ${remedy}`)
   })
 }
 

@@ -136,8 +136,7 @@ class TenantRecords {
   async create(id: string, settings: TenantSettings, isScoped: boolean): WriteOutcome {
     const { records, tenants } = this.node
     const quotedId = JSON.stringify(id)
-    const message = `the tenant ${quotedId} already exists`
-    const existsError = new ApiError('already-exists', message, `the tenant ${quotedId} exists`)
+    const existsError = new ApiError('already-exists', `the tenant ${quotedId} already exists`)
     if (tenants.get(id) !== undefined) return existsError
     const error = this.validate(id, settings)
     if (error !== undefined) return error
@@ -240,11 +239,7 @@ class TenantRecords {
     if (versionError !== undefined) return versionError
     const domain = this.findTakenDomain(tenant)
     if (domain === undefined) return undefined
-    return new ApiError(
-      'already-exists',
-      `the domain ${domain} already belongs to another tenant`,
-      `${domain} is defined twice`,
-    )
+    return new ApiError('already-exists', `the domain ${domain} already belongs to another tenant`)
   }
 
   /**
@@ -336,11 +331,7 @@ function parseTenant(
     return loadValue(tenantSection, { ...settings, id }, { isStored })
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error
-    return new ApiError(
-      'invalid-request',
-      error.problems.map(({ text }) => text).join('; '),
-      error.problems.map(({ text, releasedText }) => releasedText ?? text).join('; '),
-    )
+    return new ApiError('invalid-request', error.problems.map(({ text }) => text).join('; '))
   }
 }
 
@@ -355,7 +346,6 @@ function applyUpdate(
     return new ApiError(
       'invalid-request',
       `${prefix}${conflict} cannot be both set and unset in one request`,
-      `${prefix}${conflict} is in both set and unset`,
     )
   const kept = Object.entries(stored).filter(([name]) => !unset.includes(prefix + name))
   const settings: Record<string, unknown> = { ...Object.fromEntries(kept), ...set }
@@ -373,6 +363,5 @@ function configuredTenantError(id: string): ApiError {
   return new ApiError(
     'defined-in-config',
     `the tenant ${JSON.stringify(id)} is defined in the config file; change or remove it there`,
-    `the configuration has the tenant ${JSON.stringify(id)}, and wins`,
   )
 }

@@ -1,6 +1,5 @@
 import { type LocalReply, requestError } from '#io/net/http/local-reply.ts'
 import { CidrSet } from '#io/net/limits/cidr-set.ts'
-import type { ErrorWording } from '#std/error-wording.ts'
 import type { AccessRequest, Verdict } from './access-request.ts'
 import type { AccessRule } from './rules/settings.ts'
 
@@ -77,7 +76,7 @@ export function checkPortAccess(port: TcpPort | undefined, accessRequest: Access
 export function checkTokenExemption(
   rule: AccessRule,
   mayBeHttp: boolean,
-): (LocalReply & ErrorWording) | undefined {
+): (LocalReply & { readonly message: string }) | undefined {
   if (rule.claims.length > 0) return CLAIMS_REQUIRED
   return mayBeHttp ? HTTP_SERVICE_DENIED : undefined
 }

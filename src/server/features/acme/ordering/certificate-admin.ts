@@ -59,16 +59,11 @@ export class CertificateAdmin {
     if (certificateEntry === undefined) return createNoCertificateError(name, plan)
     if (certificateEntry.state === 'ineligible') {
       const reason = String(certificateEntry.last_error)
-      return new ApiError(
-        'conflict',
-        `no certificate can be ordered for ${name}: ${reason}`,
-        reason,
-      )
+      return new ApiError('conflict', `no certificate can be ordered for ${name}: ${reason}`)
     }
     return new ApiError(
       'conflict',
       `the certificate for ${name} is not in use; it will be renewed when its endpoint is online`,
-      `nothing needs ${name} now; it is renewed when its endpoint is online`,
     )
   }
 
@@ -82,7 +77,6 @@ export class CertificateAdmin {
         'conflict',
         `the certificate was issued by ${directory}; only that CA can revoke it, and ` +
           'acme.directory now names a different one',
-        `another authority has issued the certificate: ${directory}`,
       )
     }
     const client = await orderRunner.accountManager.getClient()
@@ -178,7 +172,7 @@ function createNoCertificateError(name: string, { names }: OrderPlan): ApiError 
   const message = `no automatic certificate for ${JSON.stringify(name)}`
   return names.has(wildcard)
     ? new ApiError('not-found', `${message}; ${wildcard} covers it`)
-    : new ApiError('not-found', message, `${message}; piko status certificates lists all`)
+    : new ApiError('not-found', message)
 }
 
 async function callCa<Result>(
@@ -188,12 +182,7 @@ async function callCa<Result>(
   try {
     return await request(signal)
   } catch (error) {
-    if (signal.aborted)
-      return new ApiError(
-        'timeout',
-        'the CA did not respond in time; try again',
-        'the authority has not answered in time',
-      )
+    if (signal.aborted) return new ApiError('timeout', 'the CA did not respond in time; try again')
     if (error instanceof AcmeError) return new ApiError('ca-error', describeError(error))
     throw error
   }

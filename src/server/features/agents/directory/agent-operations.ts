@@ -267,16 +267,8 @@ const getAgent = operation({
     const ids = enrolledFlags.map((isEnrolled) =>
       toAgentDirectoryId({ name, tenantId: tenant, isEnrolled }),
     )
-    const hint = 'GET /api/v1/agents lists all'
     const agentDocument = await directory.get(ids)
-    return (
-      agentDocument ??
-      new ApiError(
-        'not-found',
-        `no device ${JSON.stringify(name)} exists`,
-        `no agent ${JSON.stringify(name)}; ${hint}`,
-      )
-    )
+    return agentDocument ?? new ApiError('not-found', `no device ${JSON.stringify(name)} exists`)
   },
 })
 

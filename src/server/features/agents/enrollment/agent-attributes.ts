@@ -32,7 +32,6 @@ export function validateAgentAttributes(
     return new ApiError(
       'invalid-request',
       `listen and shared may have at most ${PATTERNS_MAX} patterns in total`,
-      `listen must have 1 to ${PATTERNS_MAX} patterns, with the shared ones`,
     )
   }
   for (const pattern of listenPatterns) {
@@ -44,7 +43,6 @@ export function validateAgentAttributes(
     return new ApiError(
       'invalid-request',
       `the endpoint pattern ${quotedPattern} is invalid: ${reason}`,
-      `listen has ${quotedPattern}: ${error ?? 'only {name}, and * at the end, have a meaning'}`,
     )
   }
   const pairs = Object.entries(labels)
@@ -53,6 +51,5 @@ export function validateAgentAttributes(
     'invalid-request',
     `a device may have at most ${LABELS_MAX} labels; a key must match ${LABEL_KEY.source}, ` +
       `and a value is text of up to ${LABEL_CHARACTERS_MAX} characters`,
-    `labels must be at most ${LABELS_MAX}, with names and values as the labels of listeners`,
   )
 }

@@ -170,12 +170,10 @@ async function approve(node: NodeServices, key: string, fingerprintClause: strin
   // An agent whose record was lost has no valid join key. Require the fingerprint, so that a script
   // which approves all pending agents cannot let in an unauthenticated client.
   if (agent.waiting?.cause === 'forgotten' && fingerprintClause === undefined) {
-    const hint = "approve it with the key fingerprint from the agent's log"
     return new ApiError(
       'conflict',
       `the cluster has no record of the earlier enrollment of ${key}, so approving it needs ` +
         "the key fingerprint from the agent's log (--key-fingerprint)",
-      `nothing proves that ${key} was enrolled before; ${hint}`,
     )
   }
   const actualFingerprint = getKeyFingerprint(agent.publicKey)
@@ -183,7 +181,6 @@ async function approve(node: NodeServices, key: string, fingerprintClause: strin
     return new ApiError(
       'conflict',
       `the fingerprint does not match: the key of ${key} has the fingerprint ${actualFingerprint}`,
-      `${key} has the key fingerprint ${actualFingerprint}`,
     )
   if (candidate !== undefined) return approveCandidate(node, key, candidate)
   if (agent.state === 'approved') return { durable: hasDurableStorage(config) }
@@ -205,12 +202,11 @@ async function approveCandidate(node: NodeServices, key: string, agent: AgentRec
   return new ApiError(
     'conflict',
     `the key pair of ${key} is already enrolled under the name ${outcome.key}`,
-    `its key pair is enrolled as ${outcome.key}`,
   )
 }
 
 function toRejectionError({ status, error, message = error }: EnrollmentRejection): ApiError {
-  return new ApiError(status === 503 ? 'unavailable' : 'conflict', message, error)
+  return new ApiError(status === 503 ? 'unavailable' : 'conflict', message)
 }
 
 async function applyChange(
@@ -228,12 +224,7 @@ async function applyChange(
   ]
   const validationError = validateAgentAttributes({ ...changes, listen: patterns }, name.tenantId)
   if (validationError !== undefined) return validationError
-  const versionError = checkPeersSupport(
-    node.table,
-    'changes-agents',
-    'updating devices',
-    'changes of agents',
-  )
+  const versionError = checkPeersSupport(node.table, 'changes-agents', 'updating devices')
   if (versionError !== undefined) return versionError
   const { swap } = await records.beginCompareAndSet(AGENT_CHANGE_RECORD, key)
   const agent = getAgentRecord(records, key)
@@ -325,7 +316,6 @@ function agentRemovedError(key: string): ApiError {
   return new ApiError(
     'conflict',
     `${key} has been revoked; to use it again, run "piko device delete" and enroll it again`,
-    `${key} was removed; clear it, and let it enroll again`,
   )
 }
 
@@ -333,14 +323,9 @@ function conflictError(key: string): ApiError {
   return new ApiError(
     'concurrent-change',
     `another request changed ${key} at the same time; try again`,
-    `${key} was changed at the same time; try again`,
   )
 }
 
 function notEnrolledError(key: string): ApiError {
-  return new ApiError(
-    'not-found',
-    `no device is enrolled as ${JSON.stringify(key)}`,
-    `no agent is enrolled as ${JSON.stringify(key)}`,
-  )
+  return new ApiError('not-found', `no device is enrolled as ${JSON.stringify(key)}`)
 }

@@ -183,11 +183,7 @@ const createJoinKey = operation({
     const { names, listen: listenPatterns = DEFAULT_LISTEN, uses = 1, labels = {} } = body
     const lifetimeMs = Math.ceil(parseDuration(body.expires_in ?? '24h') ?? 0)
     if (lifetimeMs <= 0 || lifetimeMs > LIFETIME_MAX_MS) {
-      return invalidDurationError(
-        'expires_in',
-        'above 0 and up to 3660d',
-        'expires_in must be a duration above 0 of at most 3660d: 7d',
-      )
+      return invalidDurationError('expires_in', 'above 0 and up to 3660d')
     }
     const [key, createdAtMs] = [generateJoinKey(), Date.now()]
     const {
@@ -228,7 +224,6 @@ const createJoinKey = operation({
             context.node.table,
             'changes-agents',
             'the join key options shared and reenroll',
-            'shared and reenroll',
           ))
     if (preconditionError !== undefined) return preconditionError
     return { key, ...toJoinKeyDocument(value, 0), ...(await storeJoinKey(context, value)) }
@@ -262,8 +257,7 @@ const deleteJoinKey = operation({
     const key = records.get(JOIN_KEY, id)?.value
     if (key !== undefined && canAccessTenant(request, key.tenantId))
       return records.delete(JOIN_KEY, id)
-    const message = 'no such join key'
-    return new ApiError('not-found', message, `${message}; GET /api/v1/join-keys lists all`)
+    return new ApiError('not-found', 'no such join key')
   },
 })
 
@@ -295,7 +289,6 @@ function validateJoinKey(key: JoinKey): ApiError | undefined {
     return new ApiError(
       'invalid-request',
       `"names" must be a device name, or a prefix followed by *; a name has ${AGENT_NAME_RULE}`,
-      `names must be a name, or its beginning and *; a name has ${AGENT_NAME_RULE}`,
     )
   }
   const validationError = validateAgentAttributes(
@@ -305,13 +298,11 @@ function validateJoinKey(key: JoinKey): ApiError | undefined {
   if (validationError !== undefined) return validationError
   const fixedPattern = listenPatterns.find((pattern) => uses > 1 && !pattern.includes('{name}'))
   if (fixedPattern !== undefined) {
-    const hint = 'add {name}, or move it to shared'
     const quotedPattern = JSON.stringify(fixedPattern)
     return new ApiError(
       'invalid-request',
       `every device of this key would get the same endpoint ${quotedPattern}; put {name} in ` +
         'the "listen" pattern, or list it in "shared" if the devices are replicas',
-      `listen has ${quotedPattern}: agents cannot share it; ${hint}`,
     )
   }
   const listenClaims = new EndpointClaims()
@@ -324,7 +315,6 @@ function validateJoinKey(key: JoinKey): ApiError | undefined {
   return new ApiError(
     'invalid-request',
     `the shared endpoint ${quotedPattern} must not contain {name} or overlap a "listen" pattern`,
-    `shared has ${quotedPattern}: it must have no {name}, and not overlap listen`,
   )
 }
 
@@ -339,7 +329,6 @@ function checkPreconditions(
     return new ApiError(
       'invalid-request',
       'the join key needs a tenant (--tenant), because upstream.tenants is configured',
-      'the upstream port requires a tenant: name one for the join key',
     )
   }
   if (isAuthEnabled(config.upstream.auth)) return undefined

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-import { toWording } from '#std/error-wording.ts'
 import { validateEndpointPattern, validateTenantPattern } from './rule-patterns.ts'
 
 const LONGEST = 'a'.repeat(255)
@@ -19,7 +18,7 @@ test.each([
   ['${NAME}', 'was not replaced'],
   [`${LONGEST}a`, 'longer than 255 bytes'],
 ])('validateEndpointPattern: rejects %j', (pattern, error) => {
-  expect(toWording(validateEndpointPattern(pattern)).message).toContain(error)
+  expect(validateEndpointPattern(pattern)).toContain(error)
 })
 
 test('validateTenantPattern: accepts only patterns that can match a tenant id', () => {

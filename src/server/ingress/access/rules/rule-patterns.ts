@@ -1,4 +1,3 @@
-import type { ErrorText } from '#std/error-wording.ts'
 import { findUnexpandedVariable } from '#io/config/read/expand-env.ts'
 import { validateEndpointId } from '#io/net/endpoint-id.ts'
 
@@ -13,14 +12,10 @@ export const URL_WITH_HOST = /^[a-z][a-z\d+.-]*:\/\/(?:[^/?#@]*@)?([^/?#]*)/i
  * almost certainly means other endpoints, which the rule would leave unprotected. Use an asterisk
  * to match an id of that form.
  */
-export function validateEndpointPattern(pattern: string): ErrorText | undefined {
+export function validateEndpointPattern(pattern: string): string | undefined {
   if (pattern !== pattern.trim()) return 'endpoint begins or ends with a blank: delete it'
   if (URL_WITH_HOST.test(pattern)) {
-    return {
-      message: 'endpoint must be an endpoint ID, such as wiki, not a URL; a path belongs in "path"',
-      error:
-        'endpoint is a URL: write the id of the endpoint, such as wiki, and put a path in path',
-    }
+    return 'endpoint must be an endpoint ID, such as wiki, not a URL; a path belongs in "path"'
   }
   if (pattern.includes(',')) return listError('endpoint', ', which also matches a comma in an id')
   const variable = pattern.includes('${') ? findUnexpandedVariable(pattern) : undefined
@@ -33,17 +28,14 @@ export function validateEndpointPattern(pattern: string): ErrorText | undefined 
 }
 
 /** Validates a rule's `tenant` pattern. Returns an error message, or undefined if it is valid. */
-export function validateTenantPattern(pattern: string): ErrorText | undefined {
+export function validateTenantPattern(pattern: string): string | undefined {
   if (/^[\w.-]{0,64}$/.test(pattern.replaceAll('*', ''))) return undefined
   if (pattern.includes(',')) return listError('tenant')
   const hint = 'write an id (up to 64 of A-Z a-z 0-9 . _ -), or a pattern with *'
-  return {
-    message: `tenant is not a valid tenant ID; ${hint}`,
-    error: `tenant matches nothing: ${hint}`,
-  }
+  return `tenant is not a valid tenant ID; ${hint}`
 }
 
-function listError(name: string, note = ''): ErrorText {
+function listError(name: string, note = ''): string {
   const hint = `write one rule for each, or a pattern with *${note}`
-  return { message: `${name} must not be a list; ${hint}`, error: `${name} is no list: ${hint}` }
+  return `${name} must not be a list; ${hint}`
 }

@@ -260,7 +260,7 @@ function* validateRule(rule: AccessRule): Generator<Diagnostic> {
     const isRequired = settingName === 'users_file' || settingName === 'forward_url'
     if (!isSet && isAllowed && isRequired) {
       const message = `a rule that allows "${methodName}" must also set "${settingName}"`
-      yield { at: 'allow', text: { message, error: `${methodName} needs ${settingName}` } }
+      yield { at: 'allow', text: message }
     }
   }
   if (forwardHeaders.length > FORWARD_HEADERS_MAX) {

@@ -1,4 +1,3 @@
-import { readRpcError } from '#core/protocol/error-strings.ts'
 import { describeError } from '#std/errors.ts'
 import { isObject, shapeValidator } from '#std/shape.ts'
 import { type Call, defineCall, createCallHandler } from '../../../cluster/rpc/call.ts'
@@ -47,11 +46,10 @@ interface ConditionalRequest {
   readonly exclusion?: string | undefined
 }
 
-/** The coordinator's response when it has no quorum. `minority` holds the `error` string. */
+/** The coordinator's response when it has no quorum. `minority` marks it, and repeats `message`. */
 interface NoQuorumResponse {
   readonly minority: string
-  /** Nodes up to 0.6.0 omit this. */
-  readonly message?: string
+  readonly message: string
 }
 
 /**
@@ -249,7 +247,7 @@ export class EmbeddedBackend implements RecordBackend {
       } catch (error) {
         const hasNoQuorum = error instanceof RecordError && error.code === 'minority'
         for (const { resolve, reject } of batch) {
-          if (hasNoQuorum) resolve({ minority: error.error, message: error.message })
+          if (hasNoQuorum) resolve({ minority: error.message, message: error.message })
           else reject(error)
         }
       }
@@ -298,8 +296,7 @@ export class EmbeddedBackend implements RecordBackend {
     const result = await this.options.calls
       .call(id, call, body, timeoutMs)
       .catch(rethrowAsUnconfirmed(id))
-    if (isNoQuorum(result))
-      throw new RecordError('minority', readRpcError(result.minority, result.message))
+    if (isNoQuorum(result)) throw new RecordError('minority', result.message)
     return result
   }
 }

@@ -1,7 +1,6 @@
 import { toNodeId } from '#core/consensus/messages.ts'
 import { type PollResult, selectWritable } from '#core/consensus/poll.ts'
 import { findAbsentMembers, findMemberId, isQuorum } from '#core/consensus/quorum.ts'
-import type { ErrorWording } from '#std/error-wording.ts'
 
 /** Whether a quorum has responded and can also persist a proposal. */
 export function hasWritableQuorum({ hasQuorum, latest, votes }: PollResult): boolean {
@@ -41,11 +40,9 @@ export function describeVoters(poll: PollResult): string {
 }
 
 /** Says why a write has no quorum. */
-export function formatNoQuorumError(poll: PollResult): ErrorWording {
-  const withRemedy = (reason: string, releasedReason = reason) => ({
-    message: `the node ${reason}; ask another node, or see "piko cluster members"`,
-    error: `the node ${releasedReason}; ask another node, or see "piko status members"`,
-  })
+export function formatNoQuorumError(poll: PollResult): string {
+  const withRemedy = (reason: string): string =>
+    `the node ${reason}; ask another node, or see "piko cluster members"`
   const voters = listVoters(poll)
   const absentIds = findAbsentMembers(voters, poll.votes).map(toNodeId)
   // A bootstrap needs every node, not only a majority.
@@ -53,8 +50,5 @@ export function formatNoQuorumError(poll: PollResult): ErrorWording {
     return withRemedy('has not found all of its cluster')
   const count = `${voters.length - absentIds.length} of the ${voters.length}`
   const absent = `absent: ${absentIds.join(', ')}`
-  return withRemedy(
-    `reaches only ${count} voters (${absent})`,
-    `reaches ${count} nodes that count, which is no majority (${absent})`,
-  )
+  return withRemedy(`reaches only ${count} voters (${absent})`)
 }

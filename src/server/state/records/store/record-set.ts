@@ -1,5 +1,5 @@
 import { DAY_MS } from '#std/duration.ts'
-import { WordedError } from '#std/error-wording.ts'
+import { CodedError } from '#std/errors.ts'
 import {
   sha256,
   isRecordKey,
@@ -61,7 +61,7 @@ export type RecordErrorCode =
   | 'minority'
 
 /** A write was rejected, or was not confirmed by any disk, the database or the coordinator. */
-export class RecordError extends WordedError<RecordErrorCode> {
+export class RecordError extends CodedError<RecordErrorCode> {
   override readonly name = 'RecordError'
 }
 
