@@ -39,28 +39,6 @@ test('identifyError: extracts the port and the enrolled name', () => {
   expect(identifyError('this key pair is enrolled as pump-7').subject).toBe('pump-7')
 })
 
-test.each([
-  ['no tenant "x"; GET /api/v1/tenants lists all', 'tenant-not-found', 'no tenant "x"'],
-  ['no node "$&"; GET /api/v1/nodes lists all', 'not-found', 'no node "$&"'],
-  [
-    'endpoint "challenge" is not connected; GET /api/v1/endpoints lists those that are',
-    'not-found',
-    'endpoint "challenge" is not connected',
-  ],
-  [
-    'no operation GET /api/v1/usage; GET /api/v1/openapi.json lists all operations',
-    'unknown-operation',
-    'the node is too old for this command',
-  ],
-  [
-    'the node has not found all of its cluster; ask another node, or see "piko status members"',
-    'no-quorum',
-    'the node has not found all of its cluster; ask another node, or see "piko cluster members"',
-  ],
-])("readServerError: maps an older node's %j", (error, code, message) => {
-  expect(readServerError({ error })).toMatchObject({ code, message })
-})
-
 test("readServerError: the node's own code and message win over the table", () => {
   const body = { error: 'invalid token', code: 'from-a-newer-node', message: 'explained' }
   expect(readServerError(body)).toEqual({ code: 'from-a-newer-node', message: 'explained' })

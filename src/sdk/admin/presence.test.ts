@@ -30,10 +30,3 @@ test("presence: rejects on another server's 404", async () => {
   const url = await respondWith404('Not Found')
   await expect(presence('a', { url })).rejects.toMatchObject({ status: 404 })
 })
-
-test('presence: recognizes an unknown endpoint on a node that sends no error codes', async () => {
-  const url = await respondWith404(
-    'endpoint "a" is not connected; GET /api/v1/endpoints lists those that are',
-  )
-  expect(await presence('a', { url })).toBeUndefined()
-})

@@ -1,4 +1,3 @@
-import { identifyError } from '#core/protocol/error-strings.ts'
 import { describeError } from '#std/errors.ts'
 import { shapeValidator } from '#std/shape.ts'
 import {
@@ -147,10 +146,7 @@ export class Registrar {
     if (hops > 0) return createUnavailableRefusal('another node takes over the enrollments')
     const body = { ...request, hops: 1 }
     const outcome = await this.node.calls.call(this.nodeId, ENROLL_CALL, body, ENROLL_TIMEOUT_MS)
-    if ('hasWrongClock' in outcome) return this.enroll(request)
-    // Only a registrar up to 0.6.0 sends a rejection without a message.
-    const isFromOlderNode = 'error' in outcome && outcome.message === undefined
-    return isFromOlderNode ? { ...outcome, ...identifyError(outcome.error) } : outcome
+    return 'hasWrongClock' in outcome ? this.enroll(request) : outcome
   }
 
   private async enroll(request: EnrollmentRequest): Promise<EnrolledAgent | EnrollmentRejection> {
