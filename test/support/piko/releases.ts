@@ -14,7 +14,7 @@ export function relabelBundle(version: string, path = BUNDLE): string {
   const source = readFileSync(path, 'utf8')
   const [, current] = /JSON\.parse\('\{"version":"([^"]+)"/.exec(source)
   return source
-    .replace(`VERSION="${current}"`, `VERSION="${version}"`)
+    .replace(new RegExp(`\\bVERSION="${current}"`), `VERSION="${version}"`)
     .replace(`JSON.parse('{"version":"${current}"`, `JSON.parse('{"version":"${version}"`)
 }
 
