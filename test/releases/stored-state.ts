@@ -113,7 +113,10 @@ export async function expectRecords(
   const known = node.server.components.records.getStats().kinds.map(({ kind }) => kind)
   expect(known).toEqual(expect.arrayContaining([...new Set(records.map(({ kind }) => kind))]))
   for (const [path, response] of Object.entries(responses)) {
-    expect(sorted(await apiPage(node, path))).toMatchObject(sorted(withoutProse(response)))
+    const page = await apiPage(node, path)
+    // Implied rules are not stored: this node adds them, because it has no `proxy.auth`.
+    page.rules &&= page.rules.filter(({ implied_by: impliedBy }) => impliedBy === undefined)
+    expect(sorted(page)).toMatchObject(sorted(withoutProse(response)))
   }
 }
 

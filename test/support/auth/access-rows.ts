@@ -234,6 +234,8 @@ export async function accessTable() {
     tls: { passthrough: 'unauthenticated' },
     trusted_proxies: [PROXIES.outer, PROXIES.inner],
     trusted_hops: 2,
+    // Raw TCP connections reach the same HTTP listeners as requests do.
+    forwarded: 'replace',
     links: true,
     proxy_protocol: true,
     tcp_ports: [

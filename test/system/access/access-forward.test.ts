@@ -226,6 +226,7 @@ test('forward auth identity headers sent by a client are stripped, even from a t
   const rule = { path: '/private', forward_headers: ['X-Team'] }
   const { proxy, asked, served } = await withForward((_, response) => response.end(), rule, {
     trusted_proxies: ['127.0.0.1'],
+    forwarded: 'replace',
   })
   const names = [...SERVERS_FIELDS, 'x-team'].flatMap((name) => [name, name.replaceAll('-', '_')])
   const headers = Object.fromEntries(names.map((name) => [name, 'forged']))

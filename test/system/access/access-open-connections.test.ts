@@ -118,6 +118,8 @@ const settingsOf = (login, access = []) =>
       auth: { hmac_secret_key: key.verifier },
       tls: { passthrough: 'unauthenticated' },
       http2: { websocket: true },
+      // Raw TCP connections reach the same HTTP listeners as requests do.
+      forwarded: 'replace',
       links: true,
       public_url: 'https://*.piko.test',
       login: { client_id: 'piko', lifetime: `${LIFETIME_MS}ms`, ...login },
@@ -138,7 +140,7 @@ const WAYS = {
     return { ...owner.addresses, proxy: edge.addresses.proxy }
   },
   workers: async (yaml) =>
-    startNodeProcess('n1', ['--workers=2', `--config.path=${settingsFile(yaml)}`]),
+    startNodeProcess('n1', ['--dev', '--workers=2', `--config.path=${settingsFile(yaml)}`]),
 }
 
 /** A cluster with all that the rows need, and what operators do there. */

@@ -63,6 +63,8 @@ test.each([
       ...settings,
       tls: { ...settings.tls, passthrough: 'unauthenticated' },
       access: RULES,
+      // The TCP ports lead to HTTP listeners.
+      forwarded: 'replace',
       tcp_port_range: `${port}-${port}`,
       tcp_ports: [
         tcpPort('plain'),

@@ -113,7 +113,7 @@ test('on an endpoint with access rules, client-supplied identity headers are str
     { endpoint: 'app', path: '/open', allow: ['public'] },
     { endpoint: 'app', path: '/named', allow: ['token'] },
   ]
-  const proxy = { auth, access, trusted_proxies: ['127.0.0.1'] }
+  const proxy = { auth, access, trusted_proxies: ['127.0.0.1'], forwarded: 'replace' }
   const { node, service, status, last } = await start(proxy, ['app', 'other'])
   const ann = await bearer({ sub: 'ann', email: 'ann@example.com', groups: ['ops', 'dev'] })
   for (const path of ['/open', '/unruled']) {

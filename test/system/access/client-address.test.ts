@@ -53,7 +53,7 @@ test('behind HAProxy and nginx, access rules and logs use the real client IP', a
   const access = [{ endpoint: '*', allow: ['public'], networks: ['127.0.0.2', '127.0.0.8/31'] }]
   const node = await startServer(
     [],
-    JSON.stringify({ proxy: { ...trust, access }, upstream: trust }),
+    JSON.stringify({ proxy: { ...trust, access, forwarded: 'replace' }, upstream: trust }),
   )
   const { proxy, upstream } = node.addresses
   const inner = await startNginx('', [

@@ -144,7 +144,7 @@ test('by default, a node without a public URL keeps a host that starts with the 
     ['WWW.example.com.', 'www.example.com'],
     ['wiki.example.com', 'www'],
     ['www.taken.test', 'www'],
-    ['www.a,wiki.test', 'www'],
+    ['www.%61.test', 'www'],
   ])
     expect([url, (await call(url, 'www')).host]).toEqual([url, expected])
   await reload(node, { proxy: { ...proxy, confine_host: true } })

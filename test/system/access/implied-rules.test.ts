@@ -26,7 +26,9 @@ async function start(settings = {}) {
     node,
     service,
     run: async (line) => runPiko(`${line} ${atNode(node)}`),
-    get: async (headers) => (await send(node.addresses.proxy, { headers })).status,
+    get: async (headers, path = '/') =>
+      (await send(node.addresses.proxy, { path, headers: { 'x-piko-endpoint': '', ...headers } }))
+        .status,
     connect: async (endpointId, options = {}) =>
       dial(endpointId, { url, ...options }).then(
         (socket) => (socket.destroy(), 200),
@@ -109,17 +111,15 @@ test('the rules for "*" also apply to tenants that have no rule of their own', a
     { endpoint: '*', allow: ['public'], networks: [ELSEWHERE] },
   ]
   const upstream = { auth: { hmac_secret_key: key.verifier } }
-  const { node, service, run } = await start({ proxy: { access }, upstream })
+  const { node, service, run, get } = await start({ proxy: { access }, upstream })
   await run('tenant create acme')
   const flags = ['--connect.token', await signToken(key, { piko: { tenant_id: 'acme' } })]
   for (const endpointId of ['www', 'wiki'])
     await startAgent(node.addresses.upstream, service, { endpointId, flags })
-  const get = async (host, path) =>
-    (await send(node.addresses.proxy, { path, headers: { host, 'x-piko-tenant-id': 'acme' } }))
-      .status
-  expect(await get('wiki.test', '/')).toBe(403)
-  expect(await get('wiki.test', '/health')).toBe(200)
-  expect(await get('www.test', '/')).toBe(200)
+  const acme = { 'x-piko-tenant-id': 'acme' }
+  expect(await get({ ...acme, host: 'wiki.test' })).toBe(403)
+  expect(await get({ ...acme, host: 'wiki.test' }, '/health')).toBe(200)
+  expect(await get({ ...acme, host: 'www.test' })).toBe(200)
 })
 
 test('a node with proxy.auth implies no rules', async () => {

@@ -102,8 +102,12 @@ test('config check and the problem list report ineffective rules until they are 
       { endpoint: 'wiki', path: '/admin', allow: [] },
     ],
   }
+  const publicRule = { endpoint: 'd*', allow: ['public'] }
   writeFileSync(users, '# nobody\n')
-  writeFileSync(file, JSON.stringify({ proxy }))
+  writeFileSync(
+    file,
+    JSON.stringify({ proxy: { ...proxy, access: [...proxy.access, publicRule] } }),
+  )
   const check = await runPiko(['config', 'check', file])
   expect(check.code).toBe(0)
   for (const text of ['/api is stripped', 'no users', 'anyone can reach', 'more permissive'])
@@ -113,6 +117,7 @@ test('config check and the problem list report ineffective rules until they are 
   )
 
   const { rule, codes } = await start(proxy)
+  await rule('set z --endpoint d* --allow public --yes')
   expect(await codes()).toEqual([
     'port-allowlist-bypassed',
     'rule-path-stripped',

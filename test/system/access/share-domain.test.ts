@@ -20,6 +20,8 @@ const SETTINGS = JSON.stringify({
   proxy: {
     public_url: 'http://*.piko.test:8080',
     tls: { passthrough: 'on' },
+    // Lets the TCP route reach the share's HTTP listener.
+    forwarded: 'replace',
     hosts: [{ host: '*.paths.test', path: '/app', endpoint: '{1}' }],
   },
 })

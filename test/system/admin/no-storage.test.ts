@@ -31,7 +31,7 @@ test('a revocation or block applies, but is not reported as a success', async ()
   const node = await startProductionServer()
   const run = async (line) => runPiko(`${line} ${atNode(node)}`)
   for (const [command, list, undo] of [
-    ['token revoke --sub alice', 'token list', 'token restore --sub alice --yes'],
+    ['token revoke --sub alice', 'token list', 'token restore sub:alice'],
     ['endpoint block alice', 'endpoint list --blocked', 'endpoint unblock alice'],
   ]) {
     expect(await run(command)).toMatchObject({

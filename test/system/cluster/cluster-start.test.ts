@@ -173,7 +173,7 @@ test('a revocation applies but gets a 503 on a node whose only join address is w
     status: 503,
     body: { code: 'not-joined' },
   })
-  expect(JSON.stringify(await api.get('listRevocations'))).toContain('"lost"')
+  expect(JSON.stringify(await api.get('listRevocations'))).toContain('sub:lost')
 })
 
 test('a write succeeds on a single node, at a first start or in a ready cluster', async () => {

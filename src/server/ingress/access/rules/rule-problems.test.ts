@@ -53,12 +53,12 @@ const auth = { hmac_secret_key: 'k'.repeat(32) }
 const networks = ['10.0.0.0/8']
 
 test.each([
-  [{}, networks, 1],
+  [{}, networks, 0],
   [{ auth, access: [open('d*')] }, networks, 1],
   [{ auth }, networks, 0],
   [{ access: [open('db', { networks })] }, networks, 0],
-  [{}, [], 0],
-  [{}, ['0.0.0.0/0'], 0],
+  [{ access: [open('db')] }, [], 0],
+  [{ access: [open('db')] }, ['0.0.0.0/0'], 0],
 ])('with %j, a port for %j has %i problems', (settings, allowlist, count) => {
   const port = { endpointId: 'DB', tenantId: '', networks: allowlist }
   expect([...analyze(settings).findBypassedPorts([{ number: 1, port }])]).toHaveLength(count)

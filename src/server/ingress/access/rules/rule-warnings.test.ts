@@ -31,20 +31,20 @@ test.each([
 )
 
 test.each([
-  ['a rule for all endpoints', [{}], false, 'acme, zeta are open to everyone'],
+  ['no proxy.auth, where an implied rule covers them', [{}], false, undefined],
   [
     'a rule for all endpoints and proxy.auth keys',
     [{}],
     true,
     'acme, zeta are open to every valid token',
   ],
-  ['a rule for some tenants', [{}, { tenant: 'a*' }], false, 'of zeta are open'],
-  ['a rule for a path of all tenants', [{}, { tenant: '*', path: '/a' }], false, 'acme, zeta'],
-  ['a rule for an endpoint of all tenants', [{}, { tenant: '*', endpoint: 'a' }], false, 'acme'],
-  ['a rule for all tenants', [{}, { tenant: '*' }], false, undefined],
+  ['a rule for some tenants', [{}, { tenant: 'a*' }], true, 'of zeta are open'],
+  ['a rule for a path of all tenants', [{}, { tenant: '*', path: '/a' }], true, 'acme, zeta'],
+  ['a rule for an endpoint of all tenants', [{}, { tenant: '*', endpoint: 'a' }], true, 'acme'],
+  ['a rule for all tenants', [{}, { tenant: '*' }], true, undefined],
   ['a rule that is no stricter than proxy.auth', [{ allow: ['token'] }], true, undefined],
-  ['a public rule', [{ allow: ['public'] }], false, undefined],
-  ['a rule for one endpoint', [{ endpoint: 'wiki' }], false, undefined],
+  ['a public rule', [{ allow: ['public'] }], true, undefined],
+  ['a rule for one endpoint', [{ endpoint: 'wiki' }], true, undefined],
 ])(
   'findPermissiveRules: warns only about tenants that no access rule covers, given %s',
   (_, rules, hasKeys, words) => {
@@ -58,7 +58,10 @@ test('"piko config check" warns about gaps in access rules, and about uncovered 
   const tenants = [{ id: 'acme', auth: { hmac_secret_key: 'k'.repeat(32) } }]
   for (const hasNamespaces of [true, false]) {
     const upstream = { tenants, tenant_namespaces: hasNamespaces }
-    const settings = { proxy: { access, trusted_proxies: ['10.0.0.1'] }, upstream }
+    const settings = {
+      proxy: { access, auth: { hmac_secret_key: 'p'.repeat(32) }, trusted_proxies: ['10.0.0.1'] },
+      upstream,
+    }
     const file = settingsFile(JSON.stringify(settings))
     const { code, stdout, stderr } = await runPiko(['config', 'check', 'server', file])
     expect(code).toBe(0)
