@@ -13,7 +13,12 @@ import { freeAddress, startCluster } from '../../support/piko/cluster.ts'
 import { ENDPOINT, startAgent, startNetworkAgent, startTcpAgent } from '../../support/piko/piko.ts'
 
 const SECRET = 'a-secret-of-at-least-thirty-two-bytes'
-const FLAGS = [`--cluster.secret=${SECRET}`, `--proxy.auth.hmac-secret-key=${SECRET}`]
+/** Strict mode would refuse the raw TCP connections to HTTP listeners. */
+const FLAGS = [
+  `--cluster.secret=${SECRET}`,
+  `--proxy.auth.hmac-secret-key=${SECRET}`,
+  '--proxy.forwarded=replace',
+]
 const REQUEST = 'GET /raw HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n'
 
 const encode = (value) => Buffer.from(JSON.stringify(value)).toString('base64url')

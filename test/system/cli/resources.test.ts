@@ -83,7 +83,7 @@ test('every read fits 80 columns with names of 40 characters, and has JSON', asy
   let screen = ''
   for (const line of [
     `capture start ${NAME}`,
-    `rule set ${NAME} --endpoint ${NAME} --allow public --rate 100/s`,
+    `rule set ${NAME} --endpoint ${NAME} --allow public --rate 100/s --networks 0.0.0.0/1`,
     `port open ${NAME} --for 1h --networks 203.0.113.0/24`,
     `service set ${other} --via ${NAME} --target 10.0.0.7:5432`,
     `endpoint block ${other} --reason abuse`,

@@ -83,7 +83,7 @@ test.each([
   },
   {
     fault: 'virtual hosts that clients can choose',
-    flags: ['--proxy.auth.hmac-secret-key', 'k'.repeat(32)],
+    flags: ['--proxy.auth.hmac-secret-key', 'k'.repeat(32), '--proxy.confine-host=false'],
     found: { check: 'hosts', status: 'warning', detail: /can send any Host/ },
   },
   {
@@ -101,7 +101,10 @@ test.each([
 })
 
 test('piko server doctor detects security gaps in access rules and tenants created through the API', async () => {
-  const node = await startLasting(['--proxy.trusted-proxies=10.0.0.0/24', ...CONFINED])
+  const node = await startLasting([
+    '--proxy.trusted-proxies=10.0.0.0/24',
+    `--proxy.auth.hmac-secret-key=${'p'.repeat(32)}`,
+  ])
   const api = new ApiClient(node)
   const rule = { endpoint: '*', allow: ['public'], networks: ['10.0.0.0/8'] }
   await api.get('putAccessRule', { params: { name: 'a' }, body: rule })
@@ -110,7 +113,10 @@ test('piko server doctor detects security gaps in access rules and tenants creat
   const { code, found } = await findings(node)
   expect(found).toMatchObject([
     { check: 'rules', detail: expect.stringContaining('rule 1 (*) overlap proxy.trusted_proxies') },
-    { check: 'rules', detail: expect.stringContaining('endpoints of acme are open to everyone') },
+    {
+      check: 'rules',
+      detail: expect.stringContaining('endpoints of acme are open to every valid token'),
+    },
   ])
   expect(code).toBe(0)
 })

@@ -14,6 +14,7 @@ import {
   pikoWithRawService,
   reload,
   startAgent,
+  startProductionServer,
   startServer,
 } from '../../support/piko/piko.ts'
 import type { Piko } from '../../support/piko/piko.ts'
@@ -162,7 +163,11 @@ test.each([1, 2])(
     const addresses =
       workers === 1
         ? (await startServer(OPEN)).addresses
-        : await startNodeProcess('n1', [`--workers=${workers}`, OPEN.join('=')])
+        : await startNodeProcess('n1', [
+            `--workers=${workers}`,
+            OPEN.join('='),
+            `--state-dir=${makeStateDir()}`,
+          ])
     const service = await RawService.start()
     onTestFinished(async () => service.close())
     await startAgent(addresses.upstream, service)
@@ -197,7 +202,7 @@ test('without a cluster secret, a node that starts with a stored access rule rej
   const first = await startServer(flags)
   await new ApiClient(first).get('putAccessRule', { params: { name: 'a' }, body: RULE })
   await first.stop()
-  const { addresses, log, server } = await startServer(flags)
+  const { addresses, log, server } = await startProductionServer(flags)
   expect(await (await dialAsUnknownPeer(addresses.gossip)).rest()).toBe('')
   expect(log.messages.filter((text) => text.includes('the gossip port'))).toEqual([
     expect.stringContaining('is closed to other nodes'),

@@ -71,7 +71,7 @@ test('A client cannot spoof forwarding headers to a service, and its Piko token 
   const text = lines.join('\n').toLowerCase()
   expect(text).not.toMatch(/x-piko-authorization|x-piko-forward|admin\.internal|https/)
   expect(text).not.toMatch(/10\.0\.0\.1|bearer/)
-  expect(text).toContain('x-forwarded-host: h')
+  expect(text).toContain(`x-forwarded-host: ${ENDPOINT}`)
   expect(text).toMatch(/x-forwarded-for: .*127\.0\.0\.1$/m)
 })
 

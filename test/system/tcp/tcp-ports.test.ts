@@ -110,7 +110,7 @@ const WAYS = {
   workers: async (proxy) => {
     const { host, flags } = ownHost()
     const file = `--config.path=${settingsFile(JSON.stringify(withRange(proxy)))}`
-    const addresses = await startNodeProcess('n1', ['--workers=2', file, ...flags])
+    const addresses = await startNodeProcess('n1', ['--dev', '--workers=2', file, ...flags])
     const piko = clientOf({ addresses }, host)
     const service = await serve(piko, startTcpAgent, { flags: ['--connect.tunnels', '2'] })
     await eventually(async () => {

@@ -16,7 +16,7 @@ export const PROBLEM_CODES = {
     'not apply to that URL.',
   'users-file-unusable': "An access rule's `users_file` cannot be read or has no valid users.",
   'port-allowlist-bypassed':
-    'A TCP port has `networks`, but anyone can reach its endpoint through the proxy port.',
+    'A TCP port has `networks`, but a rule opens its endpoint to anyone on the proxy port.',
   'port-unavailable':
     'The node cannot listen on a TCP port, or a TCP port defined in the config file is ' +
     'rejecting all clients.',
