@@ -25,27 +25,31 @@ test.each([
   ['[{ endpoint_id: 7, allow: "c${UNSET}:3,${UNSET:-a:1,b:2}" }]', 'a:1,b:2', 1],
   ['[{ endpoint_id: 7, allow: [typo, [c:3], "${UNSET}", null, a:1] }]', 'a:1', 3],
   ['[{ endpoint_id: "x${UNSET}", allow: [a:1] }, { allow: [b:2] }, 3]', '', 3],
-  ['[', undefined, 0],
-  ['text', undefined, 0],
+  ['[', '', 0],
+  ['text', '', 0],
 ])('AllowLimitFile: listeners: %s', (listeners, ...expected) => {
   expect(load(listeners)).toEqual(expected)
 })
 
-test('an unreadable file denies everything only until a limit has loaded, and a missing file does not', () => {
-  const path = settingsFile('listeners: []')
-  const limits = []
-  const onLoaded = (loaded) => limits.push(loaded)
-  const file = new AllowLimitFile({ path, env: undefined, logger: new LogWatch(), onLoaded })
+test.each([
+  ['missing', () => {}],
+  ['unreadable', (path) => mkdirSync(path)],
+  ['empty', (path) => writeFileSync(path, '')],
+  ['malformed', (path) => writeFileSync(path, 'listeners: [')],
+  ['misspelled', (path) => writeFileSync(path, 'listener: []')],
+])('a file that is %s denies everything, unless a limit has loaded before', (_, createUnusable) => {
+  const [path, logger] = [settingsFile('listeners: []'), new LogWatch()]
+  let limit
+  const file = new AllowLimitFile({ path, env: undefined, logger, onLoaded: (l) => (limit = l) })
   const loadAfter = (create) => {
     rmSync(path, { recursive: true, force: true })
-    create()
+    create(path)
     file.load()
-    return limits.splice(0)
+    return limit
   }
-  expect(loadAfter(() => {})).toEqual([])
-  expect(loadAfter(() => mkdirSync(path))).toEqual([[]])
-  expect(
-    loadAfter(() => writeFileSync(path, 'listeners: [{ endpoint_id: a, allow: a:1 }]')),
-  ).toEqual([[{ endpointId: 'a', allow: ['a:1'] }]])
-  expect(loadAfter(() => mkdirSync(path))).toEqual([])
+  expect([loadAfter(createUnusable), loadAfter(createUnusable)]).toEqual([[], []])
+  expect(logger.count('allow limit not loaded; every target is denied until it changes')).toBe(2)
+  const repair = () => writeFileSync(path, 'listeners: [{ endpoint_id: a, allow: a:1 }]')
+  const repaired = [{ endpointId: 'a', allow: ['a:1'] }]
+  expect([loadAfter(repair), loadAfter(createUnusable)]).toEqual([repaired, repaired])
 })

@@ -15,7 +15,7 @@ export interface AllowLimitFileOptions {
 /** Applies `allow_limit_file` to a running agent. */
 export class AllowLimitFile {
   private readonly options: AllowLimitFileOptions
-  private hasLimit = false
+  private hasLoaded = false
 
   constructor(options: AllowLimitFileOptions) {
     this.options = options
@@ -33,28 +33,20 @@ export class AllowLimitFile {
     if ('refused' in content) return this.onUnusable(content)
     for (const entry of content.invalidEntries)
       logger.error('invalid allow limit entry; it permits nothing', { file, ...entry })
-    this.apply(content.allowlists)
+    this.hasLoaded = true
+    this.options.onLoaded(content.allowlists)
     logger.info('allow limit loaded', { file })
   }
 
-  /**
-   * Keeps the previous limit. If there is none and the system refuses to read the file, the file
-   * may hold any limit, so every target is denied.
-   */
-  private onUnusable({ refused, code }: FileError): void {
-    const { path: file, logger } = this.options
+  /** Keeps the previous limit. Without one, denies every target, since any might be excluded. */
+  private onUnusable({ refused }: FileError): void {
+    const { path: file, logger, onLoaded } = this.options
     const fields = { file, reason: `the file ${refused}` }
-    const isUnreadable = code !== undefined && code !== 'ENOENT'
-    if (isUnreadable && !this.hasLimit) {
-      this.apply([])
-      logger.error('allow limit not loaded; every target is denied until it changes', fields)
+    if (this.hasLoaded) {
+      logger.warn('allow limit not loaded; the previous limit stays in effect', fields)
     } else {
-      logger.warn('allow limit not loaded; the previous limit, if any, stays in effect', fields)
+      onLoaded([])
+      logger.error('allow limit not loaded; every target is denied until it changes', fields)
     }
-  }
-
-  private apply(allowlists: readonly EndpointAllowlist[]): void {
-    this.hasLimit = true
-    this.options.onLoaded(allowlists)
   }
 }

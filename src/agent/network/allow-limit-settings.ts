@@ -12,7 +12,7 @@ export const allowLimitFile = path({
 
 const SETTING = 'allow_limit_file'
 
-/** Reports an unusable limit file. An agent would start, but without the intended limit. */
+/** Reports an unusable limit file. An agent would start, but deny every target. */
 export function* checkAllowLimitFile(file: string): Iterable<Diagnostic> {
   if (file === '') return
   const content = readAllowLimitFile(file, undefined)

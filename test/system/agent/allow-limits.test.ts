@@ -86,6 +86,17 @@ test('allow_limit_file: narrows the allowlist in every process, from startup to 
   expect(await agent.ended).toMatchObject({ code: 0 })
 })
 
+test('allow_limit_file: a missing file denies every target, in every process, until it is created', async () => {
+  const target = await startTarget()
+  const file = settingsFile('listeners: []')
+  rmSync(file)
+  const site = await startSite([target], { PIKO_ALLOW_LIMIT_FILE: file })
+  await site.expectDenied(target)
+  replace(file, limit([target]))
+  await site.agent.line(/allow limit loaded/)
+  await expect.poll(async () => site.hold(target)).toHaveLength(4)
+})
+
 test('a reload that cannot create a listener only narrows the allowlists, in every process', async () => {
   const [kept, removed, added] = await Promise.all([1, 2, 3].map(startTarget))
   const site = await startSite([kept, removed])

@@ -1,4 +1,5 @@
 import {
+  chmodSync,
   mkdirSync,
   mkdtempSync,
   renameSync,
@@ -36,6 +37,13 @@ test('detects a file written in place', async () => {
   const { folder, news } = watched(['a'], file('a'))
   const changed = news()
   writeFileSync(join(folder, 'a'), 'another')
+  expect(await changed).toEqual([join(folder, 'a')])
+})
+
+test('detects a change of permissions, which can make a file readable', async () => {
+  const { folder, news } = watched(['a'], file('a'))
+  const changed = news()
+  chmodSync(join(folder, 'a'), 0o444)
   expect(await changed).toEqual([join(folder, 'a')])
 })
 

@@ -97,13 +97,13 @@ export class FileWatch {
 }
 
 /**
- * Returns a fingerprint that changes when the file is written or replaced, following symlinks.
- * Empty if the file does not exist.
+ * Returns a fingerprint that changes when the file is written or replaced, or gets other
+ * permissions. Follows symlinks. Empty if the file does not exist.
  */
 function getFingerprint(path: string): string {
   try {
-    const { dev, ino, size, mtimeNs } = statSync(path, { bigint: true })
-    return [dev, ino, size, mtimeNs].join(' ')
+    const { dev, ino, size, mtimeNs, mode, uid, gid } = statSync(path, { bigint: true })
+    return [dev, ino, size, mtimeNs, mode, uid, gid].join(' ')
   } catch {
     return ''
   }
