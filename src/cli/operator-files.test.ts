@@ -351,7 +351,7 @@ test.each([
 ])('commands warn about the secret file %j', async (content, warning) => {
   const path = file('secret', content)
   for (const { stderr } of [
-    await piko('token', 'create', '--key-file', path),
+    await piko('token', 'create', '--key-file', path, '--listen', 'shop'),
     // The target exists, so the export stops before it connects.
     await piko('backup', 'create', path, '--passphrase-file', path),
     await check(`admin: { login: { client_secret_file: ${path} } }`),

@@ -8,6 +8,7 @@ import {
   parseRsaKey,
   type VerificationKey,
 } from '#io/auth/keys/verification-key.ts'
+import { allowsEndpoint } from '#io/auth/tokens/grant.ts'
 import { JwtVerifier } from '#io/auth/tokens/jwt-verifier.ts'
 import { parseJwks } from '#io/auth/keys/jwks-document.ts'
 import { StaticKeys } from '#io/auth/keys/key-sources.ts'
@@ -93,7 +94,7 @@ test.each([
   },
 )
 
-test('an HMAC secret both signs and verifies, and an unrestricted token allows all endpoints', async () => {
+test('an HMAC secret both signs and verifies, and --endpoints * allows all endpoints', async () => {
   const file = folder()
   expect(await piko('key', 'generate', file('k'), '--algorithm', 'hs256')).toMatchObject({
     code: 0,
@@ -101,11 +102,13 @@ test('an HMAC secret both signs and verifies, and an unrestricted token allows a
   })
   const secret = readFileSync(file('k'), 'utf8').trim()
   expect(secret).toMatch(/^[0-9a-f]{64}$/)
-  const { stdout, titles } = await piko('token', 'create', '--key', secret, '--audience=admin')
-  expect(titles).toEqual(['piko token create --key *** --audience=admin'])
+  const flags = ['--audience=admin', '--endpoints=*']
+  const { stdout, titles } = await piko('token', 'create', '--key', secret, ...flags)
+  expect(titles).toEqual(['piko token create --key *** --audience=admin --endpoints=*'])
   const token = stdout.trim()
   expect(await verdict(token, [createHmacKey(secret)], 'admin')).toMatchObject({
-    listen: undefined,
+    listen: ['*'],
+    connect: ['*'],
   })
   expect(await verdict(token, [createHmacKey(secret)], 'other')).toMatchObject({
     refused: 'invalid-token',
@@ -167,10 +170,36 @@ const create = async (flags: string) =>
   piko('token', 'create', '--key', 'k'.repeat(32), ...flags.split(' '))
 
 test.each([
+  '--expires-in 1h',
+  '--sub ci',
+  '--tenant acme',
+  '--hosts shop.example.com',
+  '--targets 10.0.0.7:22',
+  '--admin none',
+])('"token create %s" is refused, because the token would allow every endpoint', async (flags) => {
+  const { code, stdout, stderr } = await create(flags)
+  expect({ code, stdout }).toEqual({ code: 2, stdout: '' })
+  expect(stderr).toContain("--endpoints '*'")
+})
+
+test.each([
+  '--user ann',
+  '--endpoints shop',
+  '--listen shop',
+  '--connect shop',
+  '--admin read',
+  '--admin device:read',
+])('"token create %s" allows no other endpoint', async (flags) => {
+  const grant = await verdict((await create(flags)).stdout.trim(), [createHmacKey('k'.repeat(32))])
+  expect(grant).not.toHaveProperty('refused')
+  for (const scope of ['listen', 'connect'] as const)
+    expect(allowsEndpoint(grant, scope, 'billing')).toBe(false)
+})
+
+test.each([
   ['--connect *', 'network service that matches *,'],
   ['--connect site,acme-*', 'network service that matches acme-*,'],
   ['--endpoints *', 'network service that matches *,'],
-  ['--sub ann', 'every endpoint and network service,'],
   ['--connect site', undefined],
   ['--connect site-a,site-b', undefined],
   ['--endpoints * --connect site', undefined],
@@ -191,5 +220,5 @@ test('"token create" prints only the token on stdout, and its expiry on stderr',
   expect(exp - iat).toBe(24 * 3_600)
   const [, time] = /^The token expires at (\S+) .*\n$/.exec(stderr)
   expect(Date.parse(time)).toBe(exp * 1_000)
-  expect((await create('--expires-in 0')).stderr).toBe('The token never expires.\n')
+  expect((await create('--connect * --expires-in 0')).stderr).toBe('The token never expires.\n')
 })

@@ -59,7 +59,7 @@ const tokenFlags = section({
   }),
   endpoints: list({
     ifEmpty: 'refused',
-    help: 'Endpoints that the token allows: ids, or prefixes ending in *.',
+    help: "Endpoints that the token allows: ids, prefixes ending in *, or '*' for all.",
   }),
   listen: list({
     ifEmpty: 'refused',
@@ -111,8 +111,7 @@ const tokenCreateCommand = definePlainCommand({
   summary: 'Create a token for an agent, a client or an operator',
   description:
     'Signs a token with a key from "piko key generate". Prints the token on stdout, and its ' +
-    'expiry on stderr. Without --user, --endpoints, --listen, --connect or --admin, the token ' +
-    'allows all endpoints.',
+    'expiry on stderr. Requires --listen, --connect, --endpoints, --user or --admin.',
   examples: [
     'piko token create --key-file signing.pem --user ann --expires-in 2160h',
     'piko token create --key-file signing.pem --sub device-17 --listen orders --expires-in 365d',
@@ -130,6 +129,7 @@ const tokenCreateCommand = definePlainCommand({
     const { readSigningKey, signToken } = await import('../tokens/signing-key.ts')
     const key = await readSigningKey(flags.key.reveal())
     warnAboutSecret(flags.key.reveal(), context)
+    requireScope(flags)
     const claims = buildClaims(applyUserPreset(flags), Date.now())
     for (const warning of [findAdminWarning(flags), findTargetsWarning(flags)])
       if (warning !== undefined) context.warn(`piko: warning: ${warning}\n`)
@@ -145,6 +145,19 @@ const tokenCreateCommand = definePlainCommand({
     return ExitCode.ok
   },
 })
+
+/** Rejects flags whose token would have no endpoint list, which permits every endpoint. */
+function requireScope(flags: ConfigOf<typeof tokenFlags>): void {
+  const { endpoints, listen, connect, user, link, admin } = flags
+  // A share link has stricter requirements, and its own error.
+  const isScoped = [endpoints, listen, connect, user, link].some(({ length }) => length > 0)
+  if (isScoped || parseAdminFlag(admin) !== '') return
+  throw new UsageError(
+    'a token needs a scope: pass --listen <endpoint> for an agent, --connect <endpoint> for a ' +
+      "client, --user <name> for a developer or --admin read for an operator; --endpoints '*' " +
+      'allows serving and calling every endpoint',
+  )
+}
 
 /** `exp` is the claim, in seconds since the Unix epoch. */
 function describeExpiry(exp: number | undefined): string {
@@ -238,17 +251,15 @@ function findAdminWarning(flags: ConfigOf<typeof tokenFlags>): string | undefine
  * network service, whose fixed target is not checked against the token's targets.
  */
 function findTargetsWarning(flags: ConfigOf<typeof tokenFlags>): string | undefined {
-  const { targets, endpoints, listen, connect, user } = flags
+  const { targets, endpoints, connect } = flags
   if (targets.length === 0) return undefined
   const patterns = connect.length > 0 ? connect : endpoints
   const wildcards = patterns.filter((pattern) => pattern.endsWith('*'))
-  const isUnscoped =
-    patterns.length + listen.length === 0 && user === '' && parseAdminFlag(flags.admin) === ''
-  if (!isUnscoped && wildcards.length === 0) return undefined
-  const scope = isUnscoped ? '' : ` that matches ${wildcards.join(' or ')}`
+  if (wildcards.length === 0) return undefined
   return (
-    `the token can connect to every endpoint and network service${scope}, even one whose ` +
-    "address is not in --targets; to prevent that, list only the network's endpoint in --connect"
+    'the token can connect to every endpoint and network service that matches ' +
+    `${wildcards.join(' or ')}, even one whose address is not in --targets; to prevent that, ` +
+    "list only the network's endpoint in --connect"
   )
 }
 

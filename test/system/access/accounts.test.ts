@@ -19,7 +19,7 @@ import { reload, startAgent, startNetworkAgent, startTcpAgent } from '../../supp
 import { atNode, runPiko } from '../../support/piko/run-piko.ts'
 import { startNode } from '../../support/piko/sdk.ts'
 import { makeStateDir } from '../../support/piko/state-directory.ts'
-import { makeSigningKey, publicJwk } from '../../support/auth/token-keys.ts'
+import { makeSigningKey, publicJwk, signToken } from '../../support/auth/token-keys.ts'
 
 const AUTH = [`--proxy.auth.hmac-secret-key=${UPSTREAM_SECRET}`]
 const SHARING = [...AUTH, '--sharing.enabled=true']
@@ -34,7 +34,11 @@ async function createToken(flags) {
 
 const ann = await createToken('--user ann')
 const bob = await createToken('--user bob')
-const broad = await createToken('--sub fleet --hosts *')
+/** Has no endpoint list, like the Go Piko's tokens. */
+const broad = await signToken(
+  { algorithm: 'HS256', privateKey: Buffer.from(UPSTREAM_SECRET) },
+  { sub: 'fleet', piko: { hosts: ['*'] } },
+)
 
 async function share({ url }, endpointId, token, options = {}) {
   const listener = await serve(endpointId, () => new Response(endpointId), {

@@ -223,7 +223,8 @@ describe.each([
 test("a token's target list restricts which addresses its holder can dial, with or without an access rule, and the agent logs the caller", async () => {
   const [first, second] = await Promise.all([startEcho(), startEcho()])
   const key = randomBytes(32).toString('hex')
-  const created = ['token', 'create', '--key', key, '--sub', 'alice', '--targets', first.target]
+  const grants = ['--sub', 'alice', '--connect', '*', '--targets', first.target]
+  const created = ['token', 'create', '--key', key, ...grants]
   const token = String((await piko(created)).stdout).trim()
   for (const yaml of ['', "proxy: {access: [{endpoint: '*', allow: [token]}]}"]) {
     const flags = ['--proxy.auth.hmac-secret-key', key]
