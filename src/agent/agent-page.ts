@@ -60,11 +60,13 @@ const NOT_OWNER_MESSAGES = {
   'other-user': 'this inspector belongs to another user',
   unknown: 'the inspector cannot tell which user is connecting',
 } as const
-const ALL_USERS_HINT = 'to admit every local user, start piko http with --inspector-users all'
+const NOT_OWNER_REMEDY =
+  'connect as the user who runs the agent or as root; piko http admits every local user with ' +
+  '--inspector-users all'
 
 const EDIT_DENIED_ERROR = requestError(
   403,
-  'only the user who runs the agent can edit requests, and not through a proxy',
+  'requests cannot be edited because a proxy or tunnel forwards to this page',
 )
 
 /** An edit may be this many times the body limit, which fits JSON escapes and the headers. */
@@ -81,7 +83,7 @@ const PROXY_HEADER = /^(?:x-forwarded-.*|x-real-ip|cdn-loop)$/
 export type InspectorUsers = 'owner' | 'all'
 
 export interface AgentPageOptions {
-  /** If undefined, every user may read and replay requests, but only the owner may edit them. */
+  /** Defaults to `owner`. */
   readonly users?: InspectorUsers | undefined
   readonly files: Readonly<Record<string, StaticFile>>
   readonly listeners: () => readonly ActiveListener[]
@@ -93,7 +95,7 @@ export interface AgentPageOptions {
 
 /**
  * The agent's status page. Shows tunnels, service health and recent requests, which can be replayed
- * against the service. The page exposes full requests, so only local clients may open it.
+ * against the service. The page exposes full requests, so only its owner may open it, locally.
  */
 export class AgentPage {
   /** Maps endpoint IDs to the URLs that `piko http` has printed. */
@@ -115,10 +117,10 @@ export class AgentPage {
     if (!path.startsWith(PAGES_PATH)) return localReply(404)
     if (!isLocalRequest(request) || isCrossOriginRequest(request)) return NOT_LOCAL_ERROR
     const { workers, users } = this.options
-    if (users === 'owner') {
+    if (users !== 'all') {
       const identity = await this.ownerCheck.identify(request.socket)
       if (identity !== 'owner')
-        return requestError(403, `${NOT_OWNER_MESSAGES[identity]}; ${ALL_USERS_HINT}`)
+        return requestError(403, `${NOT_OWNER_MESSAGES[identity]}; ${NOT_OWNER_REMEDY}`)
     }
     const name = path.slice(PAGES_PATH.length)
     if (name === 'state') {
@@ -140,7 +142,8 @@ export class AgentPage {
       if (typeof body === 'string') return requestError(413, 'the edited request is too large')
       const edit = parseRequestEdit(body.toString())
       if (typeof edit === 'string') return requestError(400, edit)
-      if (Object.keys(edit).length > 0 && !(await this.mayEdit(request))) return EDIT_DENIED_ERROR
+      // An edit can send any request with the hidden credentials of the client and the agent.
+      if (Object.keys(edit).length > 0 && this.mayBeRemote(request)) return EDIT_DENIED_ERROR
       const shouldWait = new URLSearchParams(request.url.split('?')[1]).get('wait') !== 'false'
       const outcome = await recorder.repeat({ requestId: id, edit, shouldWait })
       return 'error' in outcome
@@ -150,13 +153,6 @@ export class AgentPage {
     if (this.mayBeRemote(request)) return PUBLISHED_ERROR
     const content = await recorder.getContent(id)
     return content === undefined ? requestError(404, FORGOTTEN_MESSAGE) : jsonReply(content)
-  }
-
-  /** An edit can send any request with the hidden credentials of the client and the agent. */
-  private async mayEdit(request: LocalRequest): Promise<boolean> {
-    if (this.mayBeRemote(request)) return false
-    if (this.options.users === 'all') return true
-    return (await this.ownerCheck.identify(request.socket)) === 'owner'
   }
 
   /**

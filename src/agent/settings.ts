@@ -118,8 +118,8 @@ const commonFields = {
         default: true,
         help:
           'Whether to serve a status page at /ui/ that shows the tunnels and the last 100 ' +
-          'requests with their bodies, and can replay them. The page is for local use and is ' +
-          'served only if bind_addr is a loopback address.',
+          'requests with their bodies, and can replay them. The page is served only if bind_addr ' +
+          "is a loopback address. On Linux, it admits only the agent's user and root.",
       }),
     },
     { help: 'The agent’s port for Prometheus and health checks.' },

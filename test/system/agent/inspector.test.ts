@@ -164,3 +164,21 @@ test('an edited replay keeps hidden headers, and an invalid edit sends nothing',
   expect([method, target, sent.authorization]).toEqual(['PUT', '/%C3%A9%20b', 'Bearer s3cret'])
   expect(sent).not.toHaveProperty('content-encoding')
 })
+
+test('another local user can read the metrics, but cannot read or replay requests', async ({
+  skip,
+}) => {
+  if (process.platform !== 'linux' || process.getuid() !== 0) skip('needs root on Linux')
+  const { proxy, service, port, content } = await startReceiver()
+  await send(proxy, { method: 'POST', path: '/pay' }, 'secret')
+  expect(await content(1)).toMatchObject({ request_body: { text: 'secret' } })
+  const curl = async (path, ...options) => {
+    const words = ['-qs', '--noproxy', '*', '-w', '%{http_code}', ...options]
+    const url = `http://127.0.0.1:${port}${path}`
+    return (await run('curl', [...words, url], { uid: 12_346, cwd: '/' })).stdout
+  }
+  for (const path of ['/metrics', '/health', '/ready']) expect(await curl(path)).toMatch(/200$/)
+  for (const call of [['/ui/state'], ['/ui/requests/1'], ['/ui/requests/1/repeat', '-XPOST']])
+    expect(await curl(...call)).toMatch(/or as root.*403$/s)
+  expect(service.requests).toHaveLength(1)
+})
