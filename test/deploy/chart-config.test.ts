@@ -62,28 +62,44 @@ test("old agent pods see an upgrade's allowlists, even if it has no network list
 
 const KEY_FILE = '-----BEGIN PUBLIC KEY-----\nfile\n-----END PUBLIC KEY-----\n'
 
-function renderWithKeyFile(proxy, upstream) {
-  const config = { proxy: { auth: proxy }, upstream: { auth: upstream } }
-  const { settings } = render('piko', JSON.stringify({ config, publicKeys: { signing: KEY_FILE } }))
-  return parse(settings)
-}
+const renderConfig = (config, publicKeys = {}) =>
+  parse(render('piko', JSON.stringify({ config, publicKeys })).settings)
 
-test.each([
-  null,
-  { ecdsa_public_key_file: '/etc/piko/secrets/public.pem' },
-  { ecdsa_public_key: '${PUBLIC_KEY}' },
-  { hmac_secret_key_file: '/etc/piko/secrets/hmac' },
-  { jwks: { endpoint: 'https://example.com/keys' } },
-])('a key file replaces an inline key, but leaves a port with the auth %j alone', (auth) => {
-  const { proxy, upstream } = renderWithKeyFile(auth, { ecdsa_public_key: 'inline' })
-  expect(proxy.auth ?? null).toEqual(auth)
-  expect(upstream.auth).toEqual({ ecdsa_public_key: KEY_FILE })
+test('a given key applies to its ports without requirePublicKeys', () => {
+  const auth = { ecdsa_public_key: KEY_FILE }
+  const issuers = [{ issuer: 'https://example.com', audience: 'piko' }]
+  const signed = renderConfig({ proxy: { auth: { issuers } } }, { signing: KEY_FILE })
+  expect(signed).toMatchObject({ proxy: { auth: { ...auth, issuers } }, upstream: { auth } })
+  expect(signed.admin).not.toHaveProperty('auth')
+  expect(renderConfig({}, { admin: KEY_FILE }).admin.auth).toEqual(auth)
 })
 
-test('a key file cannot replace two different inline keys', () => {
-  expect(() => renderWithKeyFile({ ecdsa_public_key: 'a' }, { ecdsa_public_key: 'b' })).toThrow(
-    'would replace both',
+test.each([
+  ['ecdsa_public_key', { ecdsa_public_key: 'another' }],
+  ['ecdsa_public_key', { ecdsa_public_key: '${PUBLIC_KEY}' }],
+  ['ecdsa_public_key_file', { ecdsa_public_key_file: '/etc/piko/secrets/public.pem' }],
+  ['rsa_public_key', { rsa_public_key: 'another' }],
+  ['hmac_secret_key_file', { hmac_secret_key_file: '/etc/piko/secrets/hmac' }],
+  ['jwks', { jwks: { endpoint: 'https://example.com/keys' } }],
+])('a port cannot have both a given key and %s: %j', (setting, auth) => {
+  expect(() => renderConfig({ proxy: { auth } }, { signing: KEY_FILE })).toThrow(
+    `Remove config.proxy.auth.${setting},`,
   )
+})
+
+test('an inline copy of a given key stays as it is, so that no pod restarts', () => {
+  const auth = { ecdsa_public_key: KEY_FILE.replaceAll('\n', '\r\n') }
+  expect(renderConfig({ admin: { auth } }, { admin: KEY_FILE }).admin.auth).toEqual(auth)
+})
+
+test.each([
+  ['proxy.auth', 'proxy: { auth: }'],
+  ['upstream.auth.ecdsa_public_key', 'upstream: { auth: { ecdsa_public_key: } }'],
+  ['admin.auth.jwks.endpoint', 'admin: { auth: { jwks: { endpoint: } } }'],
+  ['proxy.auth.audience', 'proxy: { auth: { hmac_secret_key: a, audience: } }'],
+  ['upstream.tls.client_cas', 'upstream: { tls: { client_cas: } }'],
+])('a null in config.%s fails, because dropping it would remove a check', (path, config) => {
+  expect(() => render('piko', `config: { ${config} }`)).toThrow(`config.${path} has no value`)
 })
 
 /** Runs `piko init`. `renderWith` passes its values file, and the key files that it is given. */
@@ -129,17 +145,23 @@ test.each([
   expect(() => renderWith(['signing', 'admin'], `--set=${setting}=a`)).toThrow(`Remove ${setting},`)
 })
 
-test('if requirePublicKeys is deleted from the values of piko init, no node starts', async () => {
+test('if requirePublicKeys is deleted from the values of piko init, the key files still apply', async () => {
+  const { renderWith } = await initValues()
+  const { settings } = renderWith(['signing', 'admin'], '--set=requirePublicKeys=null')
+  expect(settings).toBe(renderWith(['signing', 'admin']).settings)
+})
+
+test('without requirePublicKeys and the key files, the values of piko init start no node', async () => {
   const { renderWith } = await initValues()
   const file = join(scratchFolder(), 'server.yaml')
   const flag = '--set=requirePublicKeys=null,clusterSecret.enabled=false'
-  writeFileSync(file, renderWith(['signing', 'admin'], flag).settings)
+  writeFileSync(file, renderWith([], flag).settings)
   expect(() => loadConfig(serverConfig, { file })).toThrow('missing verification key')
 })
 
-test('with requirePublicKeys, the chart notes report no open port or ignored key', () => {
+test('with both key files, the chart notes report no open port', () => {
   const keys = `publicKeys.signing=${KEY_FILE},publicKeys.admin=${KEY_FILE}`
-  const text = notes(`requirePublicKeys=true,${keys},service.upstream.type=LoadBalancer`)
+  const text = notes(`${keys},service.upstream.type=LoadBalancer`)
   expect(text).not.toMatch(/WARNING|no authentication/)
 })
 

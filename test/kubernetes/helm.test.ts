@@ -134,28 +134,27 @@ describe.concurrent.each([3, 4])('with Helm %i', { timeout: 600_000 }, (major) =
     expect((await readConfig(release)).proxy).not.toHaveProperty('access')
   })
 
-  test('an edited key file applies, and no later upgrade brings the old key back', async () => {
-    const release = await prepareInline()
-    const original = release.read('piko/public.pem')
-    await release.apply()
-    const { template } = await readSpec(release)
-    release.save('piko/public.pem', `\n${original.replaceAll('\n', '\r\n')}`)
-    await release.apply({}, KEY_FILES)
-    expect((await readSpec(release)).template, 'no pod restarts').toEqual(template)
+  test('without requirePublicKeys, an upgrade that forgets the key files opens no port', async () => {
+    const release = await prepare()
+    await release.apply({ requirePublicKeys: false, config: {} })
+    const keys = await readKeys(release)
+    const upgrade = () => release.helm(`upgrade piko ${release.chart} --values piko/values.yaml`)
+    await expect(upgrade()).rejects.toThrow('Add --set-file publicKeys.')
+    expect(await readKeys(release)).toEqual(keys)
 
-    const [signing, admin] = [generatePublicKey(), generatePublicKey()]
-    release.save('piko/public.pem', signing)
-    release.save('piko/admin-public.pem', admin)
-    await release.apply({}, KEY_FILES)
-    await expect(release.apply()).rejects.toThrow('Add --set-file publicKeys.')
-    setInlineKey(release, generatePublicKey())
-    await expect(release.apply({}, KEY_FILES)).rejects.toThrow('which may be newer')
-    expect(await readKeys(release)).toEqual([signing, signing, admin])
+    await release.kubectl('annotate statefulset piko piko/signing-key-file- piko/admin-key-file-')
+    await upgrade()
+    expect((await readConfig(release)).proxy).not.toHaveProperty('auth')
+  })
 
-    setInlineKey(release, signing)
-    release.values.config.admin.auth.ecdsa_public_key = admin
+  test('without requirePublicKeys, inline keys can replace key files only if they are equal', async () => {
+    const release = await prepare()
+    await release.apply({ requirePublicKeys: false })
+    const key = release.read('piko/public.pem')
+    setInlineKey(release.useInlineKeys(), generatePublicKey())
+    await expect(release.apply()).rejects.toThrow('Add --set-file publicKeys.signing')
+    setInlineKey(release, key)
     await release.apply()
-    expect(await readKeys(release)).toEqual([signing, signing, admin])
   })
 
   test.each([
@@ -164,19 +163,18 @@ describe.concurrent.each([3, 4])('with Helm %i', { timeout: 600_000 }, (major) =
   ])('a stale key file cannot undo a rotation in the values of %s', async (_, install) => {
     const release = await prepareInline()
     await install(release)
-    const [rotated, next] = [generatePublicKey(), generatePublicKey()]
+    const rotated = generatePublicKey()
     setInlineKey(release, rotated)
     await release.apply()
-    await expect(release.apply({}, KEY_FILES)).rejects.toThrow('which may be newer')
-    for (const key of [rotated, next]) {
-      release.save('piko/public.pem', key)
-      await release.apply({}, KEY_FILES)
-      expect(await readKeys(release)).toEqual([key, key, release.read('piko/admin-public.pem')])
-    }
+    await expect(release.apply({}, KEY_FILES)).rejects.toThrow('has two keys')
+    release.save('piko/public.pem', rotated)
+    await release.apply({}, KEY_FILES)
+    const adminKey = release.read('piko/admin-public.pem')
+    expect(await readKeys(release)).toEqual([rotated, rotated, adminKey])
   })
 
   test('a restore installs the key file and the existing cluster Secret', async () => {
-    const release = await prepareInline()
+    const release = await prepare()
     const key = generatePublicKey()
     release.save('piko/public.pem', key)
     await release.kubectl('create secret generic piko-cluster --from-literal=cluster-secret=saved')

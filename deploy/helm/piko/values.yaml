@@ -21,12 +21,12 @@ config: {}
 # -- Where pods read `config`. With `pod`, each pod keeps its own copy, so a failed upgrade cannot harm it. With `configMap`, all pods reload one ConfigMap, which you can edit.
 configSource: pod
 
-# -- Authenticate the proxy, upstream and admin ports with `publicKeys`, and fail if either key is missing or `config` has its own `ecdsa_public_key`. `piko init` sets it. If you turn it off, give each port a key in `config`.
+# -- Fail unless both `publicKeys` are given. `piko init` sets it.
 requirePublicKeys: false
 publicKeys:
-  # -- Text of `piko/public.pem`, passed with `--set-file`, for the proxy and upstream ports. Without `requirePublicKeys`, it only replaces a port's inline `ecdsa_public_key`.
+  # -- Text of `piko/public.pem`, passed with `--set-file`, for the proxy and upstream ports. Turns on their authentication. They must have no other key in `config`.
   signing: null
-  # -- Text of `piko/admin-public.pem`, passed with `--set-file`, for the admin port. Without `requirePublicKeys`, it only replaces an inline `ecdsa_public_key`.
+  # -- Text of `piko/admin-public.pem`, passed with `--set-file`, for the admin port. Turns on its authentication. It must have no other key in `config`.
   admin: null
 
 server:

@@ -42,7 +42,7 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 {{- $overrides := deepCopy (.Values.config | default dict) -}}
 {{- include "piko.dropNulls" $overrides -}}
-{{- toYaml (mergeOverwrite $defaults $overrides (include "piko.keyOverrides" . | fromJson)) -}}
+{{- toYaml (mergeOverwrite $defaults $overrides (include "piko.keySettings" . | fromJson)) -}}
 {{- end -}}
 
 {{/* The port of the proxy Service. */}}

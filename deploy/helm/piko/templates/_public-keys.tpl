@@ -1,105 +1,87 @@
-{{/*
-With requirePublicKeys, the files in `publicKeys` are the only source of each port's public key.
-
-Without it, a key has two sources: the inline ecdsa_public_key in `config`, and the file, which
-replaces it. These templates refuse an upgrade in which that rule would ignore an edit of the inline
-key, or in which a missing file would bring a replaced key back.
-*/}}
-
 {{/* Identifies PEM text regardless of whitespace. */}}
 {{- define "piko.keyChecksum" -}}
-{{- regexReplaceAll `\s` . "" | sha256sum -}}
+{{- regexReplaceAll `\s` (toString .) "" | sha256sum -}}
+{{- end -}}
+
+{{/* For each entry of `publicKeys`, its usual file and the ports that it protects, as JSON. */}}
+{{- define "piko.keyFiles" -}}
+{{- toJson (dict
+  "signing" (dict "path" "piko/public.pem" "ports" (list "proxy" "upstream"))
+  "admin" (dict "path" "piko/admin-public.pem" "ports" (list "admin"))
+) -}}
+{{- end -}}
+
+{{/* Fails on a null in or below a setting. Takes a dict with its path and value. */}}
+{{- define "piko.rejectNulls" -}}
+{{- if kindIs "invalid" .value -}}
+{{- fail (printf "%s has no value, which could leave the port unprotected. Give it a value, or remove it." .path) -}}
+{{- else if kindIs "map" .value -}}
+{{- range $key, $value := .value -}}
+{{- include "piko.rejectNulls" (dict "path" (printf "%s.%s" $.path $key) "value" $value) -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
 
 {{/*
-Describes both sources of each key, as JSON. `inline` maps ports to their inline keys. It leaves out
-ports that get their keys elsewhere or have no authentication, which must not start to trust the file.
+Checks each port's authentication, and returns the settings that `publicKeys` adds, as JSON. A port
+that has the same key inline keeps that text, so that no pod restarts.
 */}}
-{{- define "piko.keySources" -}}
-{{- $sources := dict
-  "signing" (dict "path" "piko/public.pem" "ports" (list "proxy" "upstream"))
-  "admin" (dict "path" "piko/admin-public.pem" "ports" (list "admin"))
--}}
-{{- $config := deepCopy (.Values.config | default dict) -}}
-{{- include "piko.dropNulls" $config -}}
-{{- range $name, $source := $sources -}}
-{{- $_ := set $source "inline" dict -}}
-{{- range $port := $source.ports -}}
-{{- range $setting := list "ecdsa_public_key" "ecdsa_public_key_file" -}}
-{{- if and $.Values.requirePublicKeys (dig $port "auth" $setting "" $config) -}}
-{{- fail (printf "With requirePublicKeys, the %s port gets its key from publicKeys.%s. Remove config.%s.auth.%s, and keep the keys that the nodes should trust in %s." $port $name $port $setting $source.path) -}}
-{{- end -}}
-{{- end -}}
-{{- $key := dig $port "auth" "ecdsa_public_key" "" $config | toString -}}
-{{- if and $key (not (contains "$" $key)) }}{{ $_ := set $source.inline $port $key }}{{ end -}}
-{{- end -}}
-{{- $file := get ($.Values.publicKeys | default dict) $name -}}
-{{- if and (hasKey ($.Values.publicKeys | default dict) $name) (kindIs "string" $file) -}}
+{{- define "piko.keySettings" -}}
+{{- $settings := dict -}}
+{{- range $name, $source := include "piko.keyFiles" . | fromJson -}}
+{{- $file := dig $name nil ($.Values.publicKeys | default dict) -}}
+{{- if kindIs "string" $file -}}
 {{- if or (contains "PRIVATE KEY" $file) (not (contains "-----BEGIN " $file)) -}}
 {{- fail (printf "publicKeys.%s must contain PEM public keys and no private key: pass --set-file publicKeys.%s=%s" $name $name $source.path) -}}
 {{- end -}}
-{{- $_ := set $source "file" (printf "%s\n" (regexReplaceAll `\s*\n\s*` (trim $file) "\n")) -}}
 {{- else if $.Values.requirePublicKeys -}}
-{{- fail (printf "publicKeys.%s is missing. Pass both key files: --set-file publicKeys.signing=%s,publicKeys.admin=%s" $name $sources.signing.path $sources.admin.path) -}}
+{{- fail (printf "publicKeys.%s is missing. Pass both key files: --set-file publicKeys.signing=piko/public.pem,publicKeys.admin=piko/admin-public.pem" $name) -}}
 {{- end -}}
-{{- end -}}
-{{- toJson $sources -}}
-{{- end -}}
-
-{{/* The settings that `publicKeys` overrides, as JSON. An equal file changes nothing, so no pod restarts. */}}
-{{- define "piko.keyOverrides" -}}
-{{- $overrides := dict -}}
-{{- range $source := include "piko.keySources" . | fromJson -}}
 {{- range $port := $source.ports -}}
-{{- $key := get $source.inline $port -}}
-{{- if or $.Values.requirePublicKeys (and $key $source.file (ne (include "piko.keyChecksum" $source.file) (include "piko.keyChecksum" $key))) -}}
-{{- $_ := set $overrides $port (dict "auth" (dict "ecdsa_public_key" $source.file)) -}}
+{{- $config := get ($.Values.config | default dict) $port | default dict -}}
+{{- $checks := set (pick $config "auth") "tls" (pick ($config.tls | default dict) "client_cas") -}}
+{{- include "piko.rejectNulls" (dict "path" (printf "config.%s" $port) "value" $checks) -}}
+{{- if $file -}}
+{{- $auth := $config.auth | default dict -}}
+{{- if eq (include "piko.keyChecksum" $file) (include "piko.keyChecksum" $auth.ecdsa_public_key) -}}
+{{- $auth = omit $auth "ecdsa_public_key" -}}
+{{- else -}}
+{{- $key := printf "%s\n" (regexReplaceAll `\s*\n\s*` (trim $file) "\n") -}}
+{{- $_ := set $settings $port (dict "auth" (dict "ecdsa_public_key" $key)) -}}
+{{- end -}}
+{{- range $setting, $value := $auth -}}
+{{- if and $value (regexMatch "_key(_file)?$|^jwks$" $setting) -}}
+{{- fail (printf "The %s port has two keys. Remove config.%s.auth.%s, and keep the keys that the nodes should trust in %s. Or configure each port's keys in config, without publicKeys.%s and requirePublicKeys." $port $port $setting $source.path $name) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
-{{- toJson $overrides -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $settings -}}
 {{- end -}}
 
 {{/*
-Checks the keys against the annotations of the live StatefulSet, and returns its new annotations as
-JSON. Takes a dict with the chart's context (root) and that StatefulSet (live), which may be empty.
-
-  piko/<name>-key-agreed  The inline key when it last equalled the file, or at installation.
-  piko/<name>-key-file    The file in use, if it differs from the inline key.
+Without requirePublicKeys, an upgrade that forgets --set-file would remove a key. The annotation
+piko/<name>-key-file therefore records the file in use. Checks the live StatefulSet's annotations,
+and returns the new ones as JSON. Takes a dict with the chart's context (root) and that StatefulSet
+(live), which may be empty.
 */}}
 {{- define "piko.keyAnnotations" -}}
-{{- $recorded := dig "metadata" "annotations" dict .live -}}
+{{- $values := .root.Values -}}
+{{- $config := include "piko.config" .root | fromYaml -}}
+{{- $fromFiles := include "piko.keySettings" .root | fromJson -}}
 {{- $annotations := dict -}}
-{{- range $name, $source := include "piko.keySources" .root | fromJson -}}
-{{- if $source.inline -}}
-{{- $checksums := list -}}
-{{- $settings := list -}}
-{{- range $port, $key := $source.inline -}}
-{{- $checksums = append $checksums (include "piko.keyChecksum" $key) | uniq -}}
-{{- $settings = append $settings (printf "config.%s.auth.ecdsa_public_key" $port) -}}
+{{- range $name, $source := include "piko.keyFiles" . | fromJson -}}
+{{- $annotation := printf "piko/%s-key-file" $name -}}
+{{- $recorded := dig "metadata" "annotations" $annotation "" $.live -}}
+{{- $isGiven := dig $name nil ($values.publicKeys | default dict) -}}
+{{- range $port := $source.ports -}}
+{{- $checksum := include "piko.keyChecksum" (dig $port "auth" "ecdsa_public_key" "" $config) -}}
+{{- if and (hasKey $fromFiles $port) (not $values.requirePublicKeys) -}}
+{{- $_ := set $annotations $annotation $checksum -}}
+{{- else if and $recorded (not $isGiven) (ne $recorded $checksum) -}}
+{{- fail (printf "This upgrade would remove the key from publicKeys.%s, which the %s port uses. Add --set-file publicKeys.%s=%s. To stop using that key, first run: kubectl --namespace %s annotate statefulset %s %s-" $name $port $name $source.path $.live.metadata.namespace $.live.metadata.name $annotation) -}}
 {{- end -}}
-{{- $settings = join " and " $settings -}}
-{{- $inline := join "," $checksums -}}
-{{- $agreedName := printf "piko/%s-key-agreed" $name -}}
-{{- $fileName := printf "piko/%s-key-file" $name -}}
-{{- $agreed := ternary $inline (get $recorded $agreedName) (empty $.live) -}}
-{{- if not $source.file -}}
-{{- with get $recorded $fileName -}}
-{{- if ne . $inline -}}
-{{- fail (printf "The nodes trust the keys from publicKeys.%s, and this upgrade would replace them with the different keys in %s. Add --set-file publicKeys.%s=%s, or copy that file's text into your values." $name $settings $name $source.path) -}}
-{{- end -}}
-{{- $agreed = $inline -}}
-{{- end -}}
-{{- else if gt (len $checksums) 1 -}}
-{{- fail (printf "%s differ, but publicKeys.%s would replace both. Make them equal, or leave out publicKeys.%s to keep separate keys." $settings $name $name) -}}
-{{- else if eq (include "piko.keyChecksum" $source.file) $inline -}}
-{{- $agreed = $inline -}}
-{{- else if eq $agreed $inline -}}
-{{- $_ := set $annotations $fileName (include "piko.keyChecksum" $source.file) -}}
-{{- else -}}
-{{- fail (printf "publicKeys.%s (%s) differs from %s, which may be newer. Put the keys that the nodes should trust in both the file and your values, and upgrade again. After that, you only need to edit the file." $name $source.path $settings) -}}
-{{- end -}}
-{{- with $agreed }}{{ $_ := set $annotations $agreedName . }}{{ end -}}
 {{- end -}}
 {{- end -}}
 {{- toJson $annotations -}}
