@@ -22,6 +22,7 @@ import {
   stateUrlWarnings,
 } from './state/database/settings.ts'
 import { validateClusterJoin, ruleWarnings, findPortConflicts } from './node/port-exposure.ts'
+import { getDefaultGossipAddress, validateDefaultGossipAddress } from './node/gossip-default.ts'
 import { findUnknownTenants } from './ingress/hosts/host-settings.ts'
 import { findAmbiguousRangeSettings } from './ingress/access/ambiguous-range-warnings.ts'
 import { RuleProblems } from './ingress/access/rules/rule-problems.ts'
@@ -100,6 +101,7 @@ export const serverConfig = section(
     }),
   },
   {
+    defaults: (config) => ({ cluster: { gossip: { bindAddr: getDefaultGossipAddress(config) } } }),
     checkFiles: ({ stateDir, stateUrl }) => [
       ...validateStateDir(stateDir),
       ...validateStateUrlFiles(stateUrl),
@@ -127,10 +129,11 @@ export const serverConfig = section(
         yield { at: 'proxy', text: `access: ${problem.text}; ${problem.remedy}` }
       }
     },
-    *check(config) {
+    *check(config, isPresent) {
       yield* findPortConflicts(config)
       yield* validateAgentHost(config)
       yield* validateClusterJoin(config)
+      if (!isPresent('cluster.gossip.bind_addr')) yield* validateDefaultGossipAddress(config)
       yield* validateLogins(config)
       yield* validateShareDomain(config)
       yield* validateAcme(config)

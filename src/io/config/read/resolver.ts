@@ -10,7 +10,14 @@ import { flagName, toDisplayName } from '../schema/names.ts'
 import { parseBoolean } from '../schema/number-fields.ts'
 import type { Range } from '../diagnostics/source-file.ts'
 import type { ValueSource } from '../schema/setting-values.ts'
-import type { ChildSetting, Diagnostic, Items, LoadContext, Section } from '../schema/section.ts'
+import {
+  type ChildSetting,
+  type Diagnostic,
+  getChildren,
+  type Items,
+  type LoadContext,
+  type Section,
+} from '../schema/section.ts'
 import { getKeyOrigin, reportMissing, reportWrongShape, type SettingPath } from './setting-path.ts'
 import { LIST_SYNTAX, ValueReader } from './value-reader.ts'
 import { VariableDefaults } from './variable-defaults.ts'
@@ -62,6 +69,8 @@ export class Resolver {
   private readonly variableDefaults: VariableDefaults
   /** The source of each resolved value, by path. A list of sections counts as one value. */
   readonly valueSources = new Map<string, ValueSource>()
+  /** The paths of the settings to which a flag or the file gives a scalar value. */
+  private readonly explicitPaths = new Set<string>()
 
   constructor(root: Section, sources: ResolverSources, diagnostics: Diagnostics) {
     const { flags, env = {}, expandEnv = false, files = 'read' } = sources
@@ -115,9 +124,9 @@ export class Resolver {
       skipFiles: context.skipFiles,
     })
     this.variableDefaults.apply(keys.children, config, origins)
-    applyComputedDefaults(section.options.defaults?.(config) ?? {}, config, {
-      children: keys.children,
-      origins: origins,
+    this.applyComputedDefaults(section, settingPath.path, {
+      config,
+      defaults: section.options.defaults?.(config) ?? {},
     })
     const report = (results: Iterable<Diagnostic> = []): void => {
       for (const diagnostic of results) {
@@ -129,6 +138,7 @@ export class Resolver {
     }
     const isPresent = (name: string): boolean => {
       const path = [...settingPath.path, name]
+      if (this.explicitPaths.has(path.join('.'))) return true
       const isInFile = [...matchedEntries.keys()].some((child) => child.name === name)
       return isInFile || this.getFlags(path).length > 0 || this.hasFlagsBelow(path)
     }
@@ -147,6 +157,23 @@ export class Resolver {
       }
     }
     return config
+  }
+
+  /** Applies defaults that depend on other settings, except where a value is explicit. */
+  private applyComputedDefaults(
+    section: Section,
+    path: readonly string[],
+    { config, defaults }: Readonly<Record<'config' | 'defaults', Record<string, unknown>>>,
+  ): void {
+    for (const { key, name, setting } of getChildren(section)) {
+      if (!(key in defaults)) continue
+      if (setting.node === 'section') {
+        this.applyComputedDefaults(setting, [...path, name], {
+          config: config[key] as Record<string, unknown>,
+          defaults: defaults[key] as Record<string, unknown>,
+        })
+      } else if (!this.explicitPaths.has([...path, name].join('.'))) config[key] = defaults[key]
+    }
   }
 
   private createOrigins(
@@ -171,6 +198,8 @@ export class Resolver {
     const fileSource = settingPath.node === undefined ? 'default' : 'file'
     if (!isInListItem(settingPath.path))
       this.valueSources.set(settingPath.path.join('.'), flags.length > 0 ? 'flag' : fileSource)
+    if (flags.length > 0 || settingPath.node?.kind === 'text')
+      this.explicitPaths.add(settingPath.path.join('.'))
     const { deprecated } = setting.options
     if (deprecated !== undefined && (settingPath.node !== undefined || flags.length > 0)) {
       const flag = flags.at(-1)?.rawName
@@ -292,22 +321,6 @@ export class Resolver {
 /** Whether the path is below an item such as `listeners[0]`, whose settings have no flags. */
 function isInListItem(path: readonly string[]): boolean {
   return path.some((name) => name.endsWith(']'))
-}
-
-/**
- * Applies computed defaults, which depend on other settings, to settings not set by a flag or the
- * file.
- */
-function applyComputedDefaults(
-  defaults: Readonly<Record<string, unknown>>,
-  config: Record<string, unknown>,
-  { children, origins }: { children: readonly ChildSetting[]; origins: SectionOrigins },
-): void {
-  for (const child of children.filter(({ key }) => key in defaults)) {
-    const isSetInFile = origins.getSettingPath(child).node?.kind === 'text'
-    if (!isSetInFile && origins.getFlag(child) === undefined)
-      config[child.key] = defaults[child.key]
-  }
 }
 
 /**

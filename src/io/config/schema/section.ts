@@ -100,11 +100,15 @@ export interface SectionOptions<Fields extends Shape = Shape> {
   readonly reload?: ReloadMode
   /** Whether `config check` must omit the section, because it would be invalid if present. */
   isOmitted?(config: ConfigOf<Section<Fields>>): boolean
-  /** Returns computed defaults by key, for settings that depend on others in the section. */
+  /**
+   * Returns computed defaults by key, for settings that depend on others in the section. Those of
+   * a subsection go in a nested object.
+   */
   defaults?(config: ConfigOf<Section<Fields>>): Readonly<Record<string, unknown>>
   /**
    * Cross-field validation. Only called if every field is individually valid. `isPresent` returns
    * whether the file or a flag mentions the setting with this YAML name, even with an empty value.
+   * For a dotted path into a subsection, it returns whether that setting is given a value.
    */
   check?(
     config: ConfigOf<Section<Fields>>,

@@ -108,7 +108,10 @@ export const clusterSection = section(
       bindAddr: address({
         ifEmpty: 'deliberate',
         default: ':8003',
-        help: 'Address to listen on for traffic from other nodes, over both UDP and TCP.',
+        help:
+          'Address to listen on for traffic from other nodes, over both UDP and TCP. If ' +
+          'proxy.bind_addr is a loopback address and advertise_addr is not set, the default is ' +
+          'port 8003 of that loopback address.',
       }),
       advertiseAddr: address({
         ifEmpty: 'harmless',
