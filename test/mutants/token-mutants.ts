@@ -50,4 +50,12 @@ export const TOKEN_MUTANTS: readonly Mutant[] = [
     why: 'A token that was revoked for the whole cluster still works in its tenant.',
     tests: ['src/io/auth/tokens/revoked-tokens.test.ts'],
   },
+  {
+    name: 'postdated-token-escapes-revocation',
+    file: 'src/server/admin/api/token-cutoffs.ts',
+    search: 'cutoffMs: coveringMs',
+    replace: 'cutoffMs',
+    why: 'A revoked token that is dated in the future works again when its iat arrives.',
+    tests: ['test/system/access/library-tokens.test.ts'],
+  },
 ]

@@ -38,8 +38,8 @@ const REVOCATIONS: Collection<RevocationDocument> = {
 export const ISSUED_BEFORE_FLAG = text({
   ifEmpty: 'refused',
   help:
-    'For tokens that are dated in the future: also revoke those whose iat claim is up to this ' +
-    'time (RFC 3339), including new ones.',
+    'Also revoke the tokens whose iat claim is up to this future time (RFC 3339), including new ' +
+    'ones. By default, the cutoff covers the future-dated tokens that nodes have seen.',
 })
 
 export const COMMANDS: readonly Command[] = [

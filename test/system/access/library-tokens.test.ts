@@ -83,6 +83,8 @@ describe.each(LIBRARY_TOKENS)('$name', (row) => {
       expect(await statuses(token)).toEqual([401, 401, 401])
       if (claim === 'jti') await piko(`token restore jti:${id}`)
     }
+    // The cutoff is the issuer's time, rounded up to a minute.
+    if (row.aheadS > 0) advanceClock(row.aheadS + 60)
     const reissued = await issueToken(key, { ...row, aheadS: 0 }, secondsFromNow(2))
     await expect.poll(async () => statuses(reissued)).toEqual([200, 200, 200])
     expect((await call(reissued)).body).toBe(row.user)
@@ -118,37 +120,47 @@ describe.each([
   { revoke: 'tenant delete acme', id: 'acme/deleted', row: { ...WITH_TENANT, aheadS: 32_400 } },
 ])('piko $revoke, for a token that is dated in the future', ({ revoke, id, row }) => {
   // No agent is connected, so an admitted request gets a 502.
-  async function startAndRevoke() {
+  async function startAndUse() {
     const cluster = await start(3)
     const token = await issueToken(key, row, secondsFromNow(-1))
     await expect.poll(async () => (await cluster.call(token)).status).toBe(502)
-    const unused = await issueToken(key, row, secondsFromNow(0))
-    const { stderr } = await cluster.piko(revoke)
-    return { ...cluster, token, unused, flag: /--issued-before \S+/.exec(stderr)[0] }
+    return { ...cluster, token, unused: await issueToken(key, row, secondsFromNow(0)) }
   }
 
-  test('rejects it until its iat arrives', async () => {
-    const { piko, statuses, token } = await startAndRevoke()
+  test("rejects the issuer's tokens permanently, and says how to undo the cutoff", async () => {
+    const { piko, statuses, token, unused } = await startAndUse()
+    const { code, stderr } = await piko(revoke)
+    expect([code, stderr]).toEqual([0, expect.stringContaining(`"${id}"`)])
     await piko('tenant create acme')
     expect(await statuses(token)).toEqual([401, 401, 401])
-    advanceClock(row.aheadS)
-    expect(await statuses(token)).toEqual([502, 502, 502])
-  })
-
-  test('rejects it permanently with the suggested cutoff, which a rerun keeps', async () => {
-    const { piko, statuses, token, unused, flag } = await startAndRevoke()
-    for (const line of [`${revoke} ${flag}`, revoke]) {
-      const { code, stderr } = await piko(line)
-      expect([code, stderr]).toEqual([0, expect.not.stringContaining('--issued-before')])
-      await piko('tenant create acme')
-    }
     advanceClock(row.aheadS + 60)
     expect(await statuses(token)).toEqual([401, 401, 401])
     expect(await statuses(unused)).toEqual([401, 401, 401])
-    const reissued = await issueToken(key, { ...row, aheadS: 0 }, secondsFromNow(0))
+    const reissued = await issueToken(key, { ...row, aheadS: 0 }, secondsFromNow(2))
     expect(await statuses(reissued)).toEqual([502, 502, 502])
     await piko(`token restore ${id}`)
     expect(await statuses(token)).toEqual([502, 502, 502])
+  })
+
+  test('stores the cutoff at once, and a rerun keeps it', async () => {
+    const { piko } = await startAndUse()
+    const list = async () => (await piko('token list --output json')).stdout
+    await piko(revoke)
+    const stored = await list()
+    const [, cutoff] = /"since": "(.*?)"/.exec(stored)
+    expect(Date.parse(cutoff) / 1_000).toBeGreaterThanOrEqual(secondsFromNow(row.aheadS - 60))
+    expect((await piko('event list --output json')).stdout).toContain(cutoff)
+    await piko('tenant create acme')
+    expect((await piko(revoke)).code).toBe(0)
+    expect(await list()).toBe(stored)
+  })
+
+  test('takes a given cutoff as it is, and names the one that would cover the token', async () => {
+    const { piko } = await startAndUse()
+    const cutoff = toTime(secondsFromNow(600))
+    const { stderr } = await piko(`${revoke} --issued-before ${cutoff}`)
+    expect(stderr).toMatch(/omit --issued-before/)
+    expect((await piko('token list --output json')).stdout).toContain(cutoff)
   })
 
   test('records a cutoff in the audit trail, and says if a later one stays', async () => {
@@ -176,10 +188,10 @@ test('the log, token inspect and the agent name the cause of an iat in the futur
   expect(getHint({ serverCode: 'revoked-token' }, { token })).toContain('UTC')
 })
 
-test('piko token revoke reports no success for a token that is too little ahead to be revoked', async () => {
+test('piko token revoke rejects a token that is ahead by less than the clock tolerance', async () => {
   const { piko, call } = await start(1)
-  await call(await issueToken(key, { ...POSTDATED, aheadS: 240 }, secondsFromNow(0)))
-  const { stdout, stderr } = await piko('token revoke --sub ann')
-  expect(stderr).toContain('still works')
-  expect(stdout + stderr).not.toMatch(/tokens revoked|rejected from now on/)
+  const token = await issueToken(key, { ...POSTDATED, aheadS: 240 }, secondsFromNow(0))
+  expect((await call(token)).status).toBe(502)
+  await piko('token revoke --sub ann')
+  expect((await call(token)).status).toBe(401)
 })

@@ -186,7 +186,7 @@ export class PortGate {
       port,
       subject: formatClaimValue(grant.subject ?? grant.aliases?.[0]),
       iat: formatClaimTime(issuedAtMs / 1_000),
-      advice: `revoking this token needs --issued-before; ${POSTDATED_TOKEN_HINT}`,
+      advice: POSTDATED_TOKEN_HINT,
     })
   }
 

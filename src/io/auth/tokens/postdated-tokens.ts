@@ -8,13 +8,15 @@ const TRACKED_SUBJECTS_MAX = 10_000
 /** The year 9999. A later `iat`, such as one in microseconds, stays in the future. */
 const ISSUE_TIME_MAX_MS = 2.534e14
 
-/** What is known about a set of tokens that are dated in the future. Both are 0 for no tokens. */
+/** What is known about a set of tokens that are dated in the future. */
 export interface Postdating {
   /** The latest `iat`, as Unix time in ms. */
   readonly issuedAtMs: number
   /** The furthest that an `iat` was ahead when it was used. The issuer's error is at least this. */
   readonly aheadMs: number
 }
+
+export const NO_POSTDATING: Postdating = { issuedAtMs: 0, aheadMs: 0 }
 
 export function mergePostdatings(postdatings: readonly Postdating[]): Postdating {
   const max = (name: keyof Postdating): number =>
@@ -23,8 +25,8 @@ export function mergePostdatings(postdatings: readonly Postdating[]): Postdating
 }
 
 /**
- * Remembers the latest `iat` of each subject whose tokens are dated in the future. Such a token
- * escapes a revocation when its `iat` arrives, unless the operator gives a later cutoff.
+ * Remembers the latest `iat` of each subject whose tokens are dated in the future. A revocation's
+ * cutoff must cover it, or the token would work again when its `iat` arrives.
  */
 export class PostdatedTokens {
   private readonly uses = new BoundedMap<string, TokenUse & Postdating>(TRACKED_SUBJECTS_MAX)

@@ -12,7 +12,7 @@ const VALUE_LENGTH_LIMITS = [1_024, 256, 32]
 
 const REDACTED = '[redacted]'
 
-/** Fields that Piko sets itself, and that would show up as noise in every change. */
+/** Fields that Piko sets itself, and that are noise unless a record kind audits them. */
 const BOOKKEEPING_FIELDS = new Set([
   'sinceMs',
   'createdAtMs',
@@ -72,7 +72,8 @@ function toChange(write: RecordWrite, lengthMax: number): AuditChange | undefine
 function flatten(parent: object, allowlist: readonly string[], prefix = ''): [string, unknown][] {
   return Object.entries(parent).flatMap(([name, value]: [string, unknown]) => {
     const path = prefix + name
-    if (value === undefined || value === '' || BOOKKEEPING_FIELDS.has(path)) return []
+    const isNoise = BOOKKEEPING_FIELDS.has(path) && !allowlist.includes(path)
+    if (value === undefined || value === '' || isNoise) return []
     const hasAuditedChild = allowlist.some((field) => field.startsWith(`${path}.`))
     return hasAuditedChild && typeof value === 'object' && value !== null
       ? flatten(value, allowlist, `${path}.`)
@@ -88,7 +89,8 @@ function toFieldName(path: string): string {
 }
 
 function toFieldValue(path: string, value: unknown, lengthMax: number): unknown {
-  if (/(?:At|until)Ms$/.test(path) && typeof value === 'number') return new Date(value).toJSON()
+  if (/(?:At|since|until)Ms$/.test(path) && typeof value === 'number')
+    return new Date(value).toJSON()
   // Stored strings may contain control characters as internal markers.
   if (typeof value === 'string')
     return truncate(displayName(value).replaceAll(/\p{Cc}/gu, ''), lengthMax)

@@ -1,6 +1,6 @@
 import type { ClusterTable } from '#core/routing-table/cluster-table.ts'
 import { mergePostdatings, type Postdating } from '#io/auth/tokens/postdated-tokens.ts'
-import { CLOCK_SKEW_MAX_MS, isPostdated, POSTDATED_TOKEN_HINT } from '#io/jwt/token-identity.ts'
+import { POSTDATED_TOKEN_HINT } from '#io/jwt/token-identity.ts'
 import { parseTime } from '#io/net/parse-time.ts'
 import { shapeValidator } from '#std/shape.ts'
 import { type Calls, defineCall, parseTextBody } from '../../cluster/rpc/call.ts'
@@ -15,6 +15,7 @@ import { formatTimestamp, optional, time } from './schema.ts'
  */
 export const REVOCATION = defineRecordKind({
   name: 'revocation',
+  auditedFields: ['sinceMs'],
   parse: shapeValidator({ sinceMs: 'integer' }),
   budget: 250_000,
   revokesAccess: true,
@@ -33,7 +34,8 @@ const MINUTE_MS = 60_000
 export const issuedBeforeSchema = optional(
   time(
     'A future time, such as 2027-01-31T12:00:00Z. Also revokes the tokens whose `iat` claim is ' +
-      'up to this time, including new ones. Needed only if tokens are dated in the future.',
+      'up to this time, including new ones. By default, the cutoff covers the future-dated ' +
+      'tokens that nodes have seen.',
   ),
 )
 
@@ -46,41 +48,54 @@ export function parseIssuedBefore(text: string | undefined): number | ApiError {
   return new ApiError('invalid-request', `issued_before must be in the future; ${remedy}`)
 }
 
-interface StoredCutoff {
+/** Summarizes the postdated tokens that the reachable nodes have seen for a revocation ID. */
+export async function gatherPostdating(
+  { calls, table }: { readonly calls: Calls; readonly table: ClusterTable },
+  id: string,
+): Promise<Postdating> {
+  const { results } = await gather(calls, reachableIds(table), POSTDATED_TOKENS_CALL, id)
+  return mergePostdatings(results)
+}
+
+interface CutoffRequest {
   /** The revocation ID. */
   readonly id: string
-  readonly cutoffMs: number
+  /** The time of the revocation, or the later cutoff that is already stored. */
+  readonly minimumMs: number
   /** The cutoff that the operator asked for, or 0. */
   readonly issuedBeforeMs: number
-  /** The command that sets the cutoff. */
-  readonly command: string
 }
 
-/** Warns if the cutoff is later than requested, or a node saw a token that escapes it. */
-export async function findCutoffWarning(
-  { calls, table }: { readonly calls: Calls; readonly table: ClusterTable },
-  { id, cutoffMs, issuedBeforeMs, command }: StoredCutoff,
-): Promise<string | undefined> {
-  const { results } = await gather(calls, reachableIds(table), POSTDATED_TOKENS_CALL, id)
-  const postdating = mergePostdatings(results)
-  if (postdating.issuedAtMs > cutoffMs) return describeEscape(postdating, command)
-  if (issuedBeforeMs === 0 || issuedBeforeMs >= cutoffMs) return undefined
-  return (
-    `the later cutoff ${formatTimestamp(cutoffMs)} still applies; to replace it, first undo ` +
-    `${JSON.stringify(id)} with "piko token restore"`
-  )
+export interface Cutoff {
+  readonly cutoffMs: number
+  /** Set if the cutoff differs from what the operator would expect. */
+  readonly warning?: string
 }
 
-function describeEscape({ issuedAtMs, aheadMs }: Postdating, command: string): string {
-  const nowMs = Date.now()
-  const effect = isPostdated(issuedAtMs, nowMs)
-    ? `works again from ${formatTimestamp(issuedAtMs - CLOCK_SKEW_MAX_MS)}`
-    : 'still works'
+/** Chooses a revocation's cutoff. Unless the operator gave one, it covers the postdated tokens. */
+export function chooseCutoff(
+  { issuedAtMs, aheadMs }: Postdating,
+  { id, minimumMs, issuedBeforeMs }: CutoffRequest,
+): Cutoff {
+  const cutoffMs = Math.max(minimumMs, issuedBeforeMs)
+  const undo = `undo ${JSON.stringify(id)} with "piko token restore"`
+  if (issuedAtMs <= cutoffMs) {
+    if (issuedBeforeMs === 0 || issuedBeforeMs === cutoffMs) return { cutoffMs }
+    const warning = `the later cutoff ${formatTimestamp(cutoffMs)} still applies`
+    return { cutoffMs, warning: `${warning}; to replace it, first ${undo}` }
+  }
+  if (issuedBeforeMs > 0) {
+    const warning =
+      `a token dated ${formatTimestamp(issuedAtMs)} escapes this cutoff; to revoke it too, omit ` +
+      '--issued-before (issued_before in the API)'
+    return { cutoffMs, warning }
+  }
   // The issuer may have signed another token just now, which no node has seen.
-  const cutoff = formatTimestamp(nowMs + Math.ceil(aheadMs / MINUTE_MS) * MINUTE_MS)
-  return (
-    `a token is dated in the future, so it ${effect}. Run "${command}" again with ` +
-    `--issued-before ${cutoff} (issued_before in the API), or a later time if unused tokens may ` +
-    `be dated later. New tokens are rejected until then. Cause: ${POSTDATED_TOKEN_HINT}`
-  )
+  const issuerTimeMs = Date.now() + Math.ceil(aheadMs / MINUTE_MS) * MINUTE_MS
+  const coveringMs = Math.ceil(Math.max(issuedAtMs, issuerTimeMs))
+  const warning =
+    `a token is dated in the future, so all tokens dated up to ${formatTimestamp(coveringMs)} ` +
+    `are revoked, including new ones. To set an earlier time with --issued-before, first ` +
+    `${undo}. Cause: ${POSTDATED_TOKEN_HINT}`
+  return { cutoffMs: coveringMs, warning }
 }

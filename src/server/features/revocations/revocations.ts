@@ -1,5 +1,6 @@
 import { isHashedAccountName } from '#io/auth/tokens/account.ts'
 import { formatKeyFingerprint, isKeyFingerprint } from '#io/auth/keys/key-fingerprint.ts'
+import { NO_POSTDATING } from '#io/auth/tokens/postdated-tokens.ts'
 import { revocationKey } from '#io/auth/tokens/revoked-tokens.ts'
 import {
   WRITE_RESULT_PROPERTIES,
@@ -28,7 +29,8 @@ import {
   unscopedTokenRequired,
 } from '../../admin/api/scoped-access.ts'
 import {
-  findCutoffWarning,
+  chooseCutoff,
+  gatherPostdating,
   issuedBeforeSchema,
   POSTDATED_TOKENS_CALL,
   parseIssuedBefore,
@@ -43,11 +45,11 @@ const revocationSchema = object(
   {
     id: text(
       'The revocation ID: `sub:device-1`, `jti:…` or `key:…`. Within a tenant: `acme/sub:…`. ' +
-        '`acme/deleted` is the `issued_before` of a deleted tenant.',
+        '`acme/deleted` is the later cutoff of a deleted tenant.',
     ),
     since: time(
-      'When the tokens were revoked, or `issued_before`. Tokens issued to the subject after this ' +
-        'time are valid.',
+      'When the tokens were revoked, or a later cutoff for tokens dated in the future. Tokens ' +
+        'issued to the subject after this time are valid.',
     ),
     expires_at: optional(time('When the revocation expires. Omitted if it never does.')),
   },
@@ -207,29 +209,26 @@ const revokeTokens = operation({
     // An expired token is still accepted within the clock skew leeway, so extend the revocation by
     // that leeway.
     const recordExpiresAtMs = expiresAtMs && expiresAtMs + Math.ceil(authentication.leewayMs)
+    const postdating = claim === 'sub' ? await gatherPostdating(context, id) : NO_POSTDATING
     // Repeating a revocation must not move its cutoff back.
-    const sinceMs = Math.max(
-      latestMs,
-      issuedBeforeMs,
-      records.get(REVOCATION, id)?.value.sinceMs ?? 0,
+    const minimumMs = Math.max(latestMs, records.get(REVOCATION, id)?.value.sinceMs ?? 0)
+    const cutoff = chooseCutoff(postdating, { id, minimumMs, issuedBeforeMs })
+    const writeResult = await records.put(
+      REVOCATION,
+      id,
+      { sinceMs: cutoff.cutoffMs },
+      recordExpiresAtMs,
     )
-    const writeResult = await records.put(REVOCATION, id, { sinceMs }, recordExpiresAtMs)
     events.emit({ type: 'token.revoked', subject: value, tenantId, data: { claim } })
-    const [{ ended: closedCounts, missing: missingNodes }, cutoffWarning] = await Promise.all([
-      connections.countClusterWide(id, writeResult.missing_nodes ?? []),
-      sub &&
-        findCutoffWarning(context, {
-          id,
-          cutoffMs: sinceMs,
-          issuedBeforeMs,
-          command: 'piko token revoke',
-        }),
-    ])
+    const { ended: closedCounts, missing: missingNodes } = await connections.countClusterWide(
+      id,
+      writeResult.missing_nodes ?? [],
+    )
     const accountWarning = tenantId === '' ? findAccountWarning(context, sub) : undefined
     return {
       id,
       ...closedCounts,
-      ...withWarning(withWarning(writeResult, accountWarning), cutoffWarning),
+      ...withWarning(withWarning(writeResult, accountWarning), cutoff.warning),
       ...(missingNodes.length > 0 && { missing_nodes: missingNodes }),
     }
   },

@@ -3,7 +3,7 @@ import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
 import { shapeValidator } from '#std/shape.ts'
 import { checkPeersSupport } from '../../admin/api/api-error.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
-import { findCutoffWarning, REVOCATION } from '../../admin/api/token-cutoffs.ts'
+import { chooseCutoff, gatherPostdating, REVOCATION } from '../../admin/api/token-cutoffs.ts'
 import { coversPattern } from '../../ingress/balancing/endpoint-pattern.ts'
 import type { WriteResult } from '../../state/records/record-backend.ts'
 import { defineRecordKind, recordHandler } from '../../state/records/record-kind.ts'
@@ -43,6 +43,11 @@ const TENANT_REUSE = defineRecordKind({
 const ISSUE_TIME_STEP_MS = 1_000
 const LISTED_NAMES_MAX = 10
 
+interface CutoffExtension {
+  readonly result?: WriteResult
+  readonly warnings: readonly string[]
+}
+
 /** Stores the deletions of tenants, so that a new tenant with the same ID inherits nothing. */
 export class TenantDeletions {
   readonly recordHandlers = [
@@ -75,14 +80,19 @@ export class TenantDeletions {
   }
 
   /**
-   * Moves a deleted tenant's cutoff for tokens to a later time. It is stored as a revocation, so
-   * that an operator can undo a mistyped time. Resolves with undefined if nothing is stored.
+   * Moves a deleted tenant's cutoff to `issuedBeforeMs`, or else past its postdated tokens. It is
+   * stored as a revocation, so that an operator can undo it. `result` is set if it was stored.
    */
-  async extendCutoff(id: string, issuedBeforeMs: number): Promise<WriteResult | undefined> {
+  async extendCutoff(id: string, issuedBeforeMs = 0): Promise<CutoffExtension> {
     const { records, tenants, authentication } = this.node
-    if (issuedBeforeMs === 0 || tenants.deleted.getDeletedAtMs(id) === 0) return undefined
-    const sinceMs = Math.max(issuedBeforeMs, authentication.revokedTokens.getTenantCutoffMs(id))
-    return records.put(REVOCATION, tenantCutoffKey(id), { sinceMs })
+    if (tenants.deleted.getDeletedAtMs(id) === 0) return { warnings: [] }
+    const key = tenantCutoffKey(id)
+    const postdating = await gatherPostdating(this.node, key)
+    const minimumMs = authentication.revokedTokens.getTenantCutoffMs(id)
+    const { cutoffMs, warning } = chooseCutoff(postdating, { id: key, minimumMs, issuedBeforeMs })
+    const warnings = warning === undefined ? [] : [warning]
+    if (issuedBeforeMs === 0 && cutoffMs === minimumMs) return { warnings }
+    return { result: await records.put(REVOCATION, key, { sinceMs: cutoffMs }), warnings }
   }
 
   /**
@@ -95,6 +105,7 @@ export class TenantDeletions {
     await this.storeCutoff(id, tombstone)
     const deletedAtMs = tenants.deleted.getDeletedAtMs(id)
     if (deletedAtMs === 0) return []
+    const { warnings } = await this.extendCutoff(id)
     // Within the second of the deletion, new tokens would have the same `iat` as the old ones.
     const validFromMs = nextIssueTimeMs(deletedAtMs)
     const waitMs = Math.min(validFromMs - Date.now(), ISSUE_TIME_STEP_MS)
@@ -104,25 +115,19 @@ export class TenantDeletions {
       const { earliestMs } = await records.getClusterTime()
       await records.put(TENANT_REUSE, id, { atMs: Math.max(earliestMs, validFromMs) })
     }
-    return this.describeLeftovers(id)
+    return [...this.describeLeftovers(id), ...warnings]
   }
 
-  /** Warns about the tokens and issuer mappings that would let the former customer back in. */
-  async describeRemainingAccess(id: string, issuedBeforeMs = 0): Promise<string[]> {
-    const cutoffWarning = await findCutoffWarning(this.node, {
-      id: tenantCutoffKey(id),
-      cutoffMs: this.node.authentication.revokedTokens.getTenantCutoffMs(id),
-      issuedBeforeMs,
-      command: `piko tenant delete ${id}`,
-    })
+  /** Warns about the issuer mappings that would let the former customer back in. */
+  describeRemainingAccess(id: string): string[] {
     return listNames(
       `these issuer mappings still grant the tenant ID ${JSON.stringify(id)}, so change them ` +
         'and restart the nodes, or remove the former customer at the issuer',
       findTenantMappings(this.node.config, id),
-    ).concat(cutoffWarning ?? [])
+    )
   }
 
-  private async describeLeftovers(id: string): Promise<string[]> {
+  private describeLeftovers(id: string): string[] {
     const { accessRules, records, table, authentication } = this.node
     const validFromMs = nextIssueTimeMs(authentication.revokedTokens.getTenantCutoffMs(id))
     const rules = accessRules.explicitRules.filter(
@@ -145,7 +150,7 @@ export class TenantDeletions {
       ),
       ...listNames('these access rules also apply to the new tenant', numberRules(false)),
       ...listNames('these blocks and revocations still apply', remainingRecords),
-      ...(await this.describeRemainingAccess(id)),
+      ...this.describeRemainingAccess(id),
       ...(versionError ? [`the old tokens and rules still work: ${versionError.message}`] : []),
     ]
   }

@@ -295,7 +295,7 @@ const deleteTenant = operation({
     'Its tokens and access rules stay unusable, even for a new tenant with the same ID. If the ' +
     'status is 503, retry the request to complete the deletion. Without PostgreSQL, a scoped ' +
     'token needs a quorum for it. `warnings` lists the issuer mappings that still grant the ID, ' +
-    'and says if `issued_before` is needed. You can set that for an already deleted tenant.',
+    'and any cutoff for future-dated tokens. `issued_before` also works for a deleted tenant.',
   params,
   query: { issued_before: issuedBeforeSchema },
   response: writeResultSchema,

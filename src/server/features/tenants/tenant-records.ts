@@ -202,11 +202,11 @@ class TenantRecords {
       : records.get(TENANT, id) && (await records.delete(TENANT, id))
     if (deleteResult instanceof ApiError) return deleteResult
     const cutoffResult = await this.deletions.storeCutoff(id, records.getDeletedAtMs(TENANT, id))
-    const extendResult = await this.deletions.extendCutoff(id, issuedBeforeMs)
+    const extension = await this.deletions.extendCutoff(id, issuedBeforeMs)
     const cleanupResult = await records.deleteTenantRecords(id)
-    const writeResult = deleteResult ?? cutoffResult ?? extendResult ?? cleanupResult
+    const writeResult = deleteResult ?? cutoffResult ?? extension.result ?? cleanupResult
     if (writeResult === undefined) return unknownTenantError(id)
-    const warnings = await this.deletions.describeRemainingAccess(id, issuedBeforeMs)
+    const warnings = [...this.deletions.describeRemainingAccess(id), ...extension.warnings]
     return this.toWrittenDocument(id, writeResult, warnings)
   }
 
