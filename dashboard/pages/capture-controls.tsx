@@ -28,8 +28,9 @@ export function CaptureStart({ reader }: ReaderProps): JSX.Element {
   return (
     <EmptyState title="Record every request to this endpoint.">
       <p>
-        All nodes record the endpoint’s requests and their headers, excluding credentials. You can
-        view them during the capture and for an hour afterwards.
+        All nodes record the paths and headers of the endpoint’s requests, and redact what looks
+        like a credential. Signatures and all other values are kept. You can view the requests
+        during the capture and for an hour afterwards.
       </p>
       <div class="tools">
         <DurationSelect duration={duration} />

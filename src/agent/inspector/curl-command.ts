@@ -1,5 +1,5 @@
 import { headerValue } from '#core/http/headers.ts'
-import { hasSecretValue } from '#io/log/header-log-filter.ts'
+import { hasSecretValue } from '#io/log/redaction.ts'
 import { formatHostPort } from '#std/host-port.ts'
 import { BODY_BYTES_MAX } from './body-budget.ts'
 import { getRecordingGap } from './recording-gap.ts'

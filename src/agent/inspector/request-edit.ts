@@ -2,12 +2,11 @@ import { isUtf8 } from 'node:buffer'
 import { headerValue, type RawHeaders, withoutHeader } from '#core/http/headers.ts'
 import { parseRequestHead } from '#core/http1/head/head-parser.ts'
 import { HttpViolation } from '#core/http1/head/violation.ts'
-import { hasSecretValue } from '#io/log/header-log-filter.ts'
+import { hasSecretValue, REDACTED } from '#io/log/redaction.ts'
 import { BodyCopy } from './body-copy.ts'
 import type { RecordedRequest } from './request-history.ts'
 
 const PARTS = ['method', 'target', 'headers', 'body'] as const
-const REDACTED_VALUE = '[redacted]'
 /** The agent sets these headers to match the body. */
 const FRAMING_LINE = /^(?:content-length|transfer-encoding):/i
 
@@ -87,8 +86,8 @@ function restoreHeaderLines(
     const index = originals.findIndex(({ shown }) => shown === line)
     const [original] = index === -1 ? [] : originals.splice(index, 1)
     if (!/^[^\s:]+:/.test(line)) return `write the header "${line}" as "Name: value"`
-    if (original === undefined && line.includes(REDACTED_VALUE))
-      return `replace ${REDACTED_VALUE} in "${line}" with a value`
+    if (original === undefined && line.includes(REDACTED))
+      return `replace ${REDACTED} in "${line}" with a value`
     lines.push(original?.sent ?? Buffer.from(line).toString('latin1'))
   }
   return lines
@@ -99,7 +98,7 @@ function toHeaderLines(headers: Readonly<RawHeaders>): { shown: string; sent: st
     if (i % 2 === 1) return []
     const value = headers[i + 1] as string
     const isSecret = hasSecretValue(name.toLowerCase(), value)
-    const shownValue = isSecret ? REDACTED_VALUE : decodeHeaderValue(value)
+    const shownValue = isSecret ? REDACTED : decodeHeaderValue(value)
     return { shown: `${name}: ${shownValue}`.trim(), sent: `${name}: ${value}` }
   })
 }

@@ -60,9 +60,10 @@ export const COMMANDS: readonly Command[] = [
     name: 'capture start',
     summary: 'Temporarily record all requests to an endpoint',
     description:
-      'All nodes record the requests and their headers, excluding credentials. If ' +
-      'admin.inspector.bodies is set, they also record the start of each body. View the ' +
-      'requests with "piko capture get". They are kept for an hour after the capture ends.',
+      'All nodes record the paths and headers of the requests. They redact what looks like a ' +
+      'credential, but keep signatures and all other values. If admin.inspector.bodies is set, ' +
+      'they also record the start of each body, unredacted. View the requests with ' +
+      '"piko capture get". They are kept for an hour after the capture ends.',
     examples: ['orders --for 5m'],
     flags: section({
       forMs: duration({ default: '1m', max: '5m', help: 'How long to record.' }),

@@ -1,6 +1,7 @@
 import { type RawHeaders, headerValue } from '#core/http/headers.ts'
 import { formatElapsed } from '#std/duration.ts'
-import { HeaderLogFilter, type HeaderFilter, withoutQuery } from './header-log-filter.ts'
+import { HeaderLogFilter, type HeaderFilter } from './header-log-filter.ts'
+import { redactTarget } from './redaction.ts'
 import { JsonByteWriter, JsonFragment } from './json-bytes.ts'
 import type { Logger, LogLevel } from './logger.ts'
 import { quoteIfNeeded } from './text-line.ts'
@@ -152,7 +153,7 @@ export class AccessLog {
       endpointId === undefined
         ? `host=${quoteIfNeeded(host)}`
         : `endpoint=${quoteIfNeeded(endpointId)}`
-    const path = quoteIfNeeded(withoutQuery(target).slice(0, this.lineBytesMax))
+    const path = quoteIfNeeded(redactTarget(target).slice(0, this.lineBytesMax))
     const client = clientAddress === undefined ? '' : ` client=${quoteIfNeeded(clientAddress)}`
     const attemptsText = attempts < 2 ? '' : ` attempts=${attempts}`
     const reasonText =
@@ -172,7 +173,7 @@ export class AccessLog {
     json.appendFragment(ENCODED_KEYS.method)
     json.appendString(record.method)
     this.appendStringField(ENCODED_KEYS.host, record.host)
-    this.appendStringField(ENCODED_KEYS.path, withoutQuery(record.target))
+    this.appendStringField(ENCODED_KEYS.path, redactTarget(record.target))
     this.appendStringField(ENCODED_KEYS.proto, record.proto)
     json.appendFragment(ENCODED_KEYS.status)
     json.appendInteger(record.status)
@@ -272,7 +273,7 @@ function truncateRecord(record: AccessRecord): AccessRecord {
     ...record,
     method: method.slice(0, TRUNCATED_LENGTH),
     host: host.slice(0, TRUNCATED_LENGTH),
-    target: withoutQuery(target).slice(0, TRUNCATED_LENGTH),
+    target: redactTarget(target).slice(0, TRUNCATED_LENGTH),
     requestHeaders: [],
     responseHeaders: [],
   }

@@ -1,6 +1,7 @@
 import type { RawHeaders } from '#core/http/headers.ts'
 import { copyString } from './copy-string.ts'
 import { JsonByteWriter, JsonFragment } from './json-bytes.ts'
+import { classifyHeader, type HeaderKind, redactHeaderValue } from './redaction.ts'
 
 /**
  * Selects the headers to log: those in the allow list (`*` for all), or all except those in the
@@ -11,37 +12,11 @@ export interface HeaderFilter {
   readonly blockList: readonly string[]
 }
 
-/**
- * Matches headers that carry credentials, by words in their names: `Authorization`, `Set-Cookie`,
- * `X-Api-Key`, `X-Vault-Token`, `Mcp-Session-Id` and so on. Their presence is logged, but never
- * their values.
- */
-const CREDENTIAL_HEADERS = new RegExp(
-  '(^|-)(' +
-    'authorization|cookie2?|(access)?token|secret|password|credentials?|session|jwt|oidc-data|' +
-    '(api|auth|access|subscription|functions)-?key|auth$' +
-    ')($|-)',
-)
-
-/** Headers that contain URLs. Like the request target, their queries may contain credentials. */
-export const URL_HEADERS: ReadonlySet<string> = new Set([
-  'referer',
-  'location',
-  'content-location',
-  'refresh',
-  // The original request target, as passed on by proxies in front of Piko.
-  'x-forwarded-uri',
-  'x-original-uri',
-  'x-original-url',
-  'x-rewrite-url',
-  'x-envoy-original-path',
-])
-
 /** How a header is logged. */
 interface HeaderFormat {
   /** The pre-encoded JSON before the values, e.g. `"Content-Type":[`. */
   readonly keyPrefix: JsonFragment
-  readonly kind: 'plain' | 'redacted' | 'url'
+  readonly kind: HeaderKind
 }
 
 /** The cached logging decision for one header name. */
@@ -56,7 +31,6 @@ const BRACE_OPEN = new JsonFragment('{')
 const BRACE_CLOSE = new JsonFragment('}')
 const BRACKET_CLOSE = new JsonFragment(']')
 const COMMA = new JsonFragment(',')
-const REDACTION = new JsonFragment('"[redacted]"')
 
 /** Maximum number of cached header names. Real traffic has far fewer. */
 const NAMES_MAX = 1_000
@@ -142,9 +116,7 @@ export class HeaderLogFilter {
     for (let index = firstIndex; index < this.decisions.length; index += 1) {
       if (this.decisions[index]?.format !== format) continue
       if (index > firstIndex) json.appendFragment(COMMA)
-      const value = headers[2 * index + 1] as string
-      if (format.kind === 'redacted') json.appendFragment(REDACTION)
-      else json.appendString(format.kind === 'url' ? withoutSecrets(value) : value)
+      json.appendString(redactHeaderValue(format.kind, headers[2 * index + 1] as string))
     }
   }
 
@@ -172,32 +144,10 @@ export class HeaderLogFilter {
   }
 }
 
-/** Whether logs hide all or part of this header's value. */
-export function hasSecretValue(lowerName: string, value: string): boolean {
-  const kind = classifyHeader(lowerName)
-  return kind === 'redacted' || (kind === 'url' && withoutSecrets(value) !== value)
-}
-
-function classifyHeader(lowerName: string): HeaderFormat['kind'] {
-  if (CREDENTIAL_HEADERS.test(lowerName)) return 'redacted'
-  return URL_HEADERS.has(lowerName) ? 'url' : 'plain'
-}
-
 /**
  * Canonicalizes a header name (`content-type` → `Content-Type`), as log queries written for the Go
  * Piko expect.
  */
 function canonicalName(lowerName: string): string {
   return lowerName.replace(/(^|-)[a-z]/g, (wordStart) => wordStart.toUpperCase())
-}
-
-/** Strips a URL's userinfo, query and fragment. OAuth can put tokens in the fragment. */
-function withoutSecrets(url: string): string {
-  return url.replace(/[?#].*/s, '').replace(/(?<=\/\/)[^/]*@/, '')
-}
-
-/** Strips the query, which may contain secrets, from a URL or request target. */
-export function withoutQuery(target: string): string {
-  const queryIndex = target.indexOf('?')
-  return queryIndex === -1 ? target : target.slice(0, queryIndex)
 }

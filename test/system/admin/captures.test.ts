@@ -72,6 +72,21 @@ async function capture(nodes: readonly ClusterMember[], duration = '1m'): Promis
   }
 }
 
+test('a capture redacts credentials in any spelling, by their shape, and in the path', async () => {
+  const nodes = await twoNodes()
+  await capture(nodes)
+  const headers = {
+    api_key: PLANTED,
+    'X-AuthToken': PLANTED,
+    'X-Upstream': `Bearer ${PLANTED}`,
+    'Sec-WebSocket-Protocol': `bearer, ${PLANTED}`,
+  }
+  await send(nodes[0].addresses.proxy, { path: `/cart;jsessionid=${PLANTED}`, headers })
+  const { requests } = await captured(nodes[0], 1)
+  expect(requests).toMatchObject([{ path: '/cart;jsessionid=[redacted]' }])
+  expect(JSON.stringify(requests)).not.toContain(PLANTED)
+})
+
 test('a capture records every HTTP/1.1 and HTTP/2 request on all nodes, with secrets redacted', async () => {
   const nodes = await twoNodes()
   await capture(nodes)

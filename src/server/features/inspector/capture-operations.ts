@@ -125,9 +125,10 @@ const startCapture = operation({
   summary: "Starts recording all of an endpoint's requests for a limited time.",
   description:
     "Within 2 s, all nodes start recording the endpoint's traffic. A request is recorded " +
-    'when it completes, and a connection when it opens. Credentials in headers are redacted. ' +
-    'If `admin.inspector.bodies` is set, the first 4 KiB of each body are recorded too. If ' +
-    'the endpoint has a finished capture, the new capture replaces it.',
+    'when it completes, and a connection when it opens. What looks like a credential in a ' +
+    'path or header is redacted. If `admin.inspector.bodies` is set, the first 4 KiB of each ' +
+    'body are recorded too, unredacted. If the endpoint ' +
+    'has a finished capture, the new capture replaces it.',
   ...ENDPOINT_PARAMETERS,
   body: object('CaptureRequest', 'The duration of the capture.', {
     for: optional(nonEmpty(text('How long to record, at most `5m`. Defaults to `1m`.'))),

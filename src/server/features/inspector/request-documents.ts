@@ -1,4 +1,5 @@
-import { HeaderLogFilter, withoutQuery } from '#io/log/header-log-filter.ts'
+import { HeaderLogFilter } from '#io/log/header-log-filter.ts'
+import { redactTarget } from '#io/log/redaction.ts'
 import type { RequestDocument } from './request-operations.ts'
 import { methodLabel } from '../../ingress/edge/edge-request.ts'
 import { classifyOutcome } from '../../proxy/request-outcome.ts'
@@ -26,7 +27,7 @@ export class RequestDocumentBuilder {
       client: outcome.clientAddress,
       method: methodLabel(request),
       host: request.host,
-      path: withoutQuery(request.target),
+      path: redactTarget(request.target),
       protocol: request.protocol,
       status: outcome.status,
       outcome: classifyOutcome(outcome),

@@ -18,7 +18,7 @@ import {
 import { REQUEST_OUTCOMES } from '../../proxy/request-outcome.ts'
 
 const headers = dictionary(
-  'A subset of the headers. Values that contain credentials are never shown.',
+  'A subset of the headers. Values that look like credentials are `[redacted]`.',
   list('', text('')),
 )
 

@@ -1,7 +1,7 @@
 import type { RouteKey } from '#core/routing-table/route-key.ts'
 import { isHeader } from '#core/http/headers.ts'
 import { withPrivateCaching } from '#core/http/private-caching.ts'
-import { withoutQuery } from '#io/log/header-log-filter.ts'
+import { withoutQuery } from '#io/log/redaction.ts'
 import { browserPage, isPageNavigation } from '#io/net/http/browser-page.ts'
 import { requestError, type LocalReply } from '#io/net/http/local-reply.ts'
 import { normalizeHost } from '#std/host-name.ts'

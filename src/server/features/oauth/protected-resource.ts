@@ -1,4 +1,4 @@
-import { withoutQuery } from '#io/log/header-log-filter.ts'
+import { withoutQuery } from '#io/log/redaction.ts'
 import { type LocalReply, localReply } from '#io/net/http/local-reply.ts'
 import type { EdgeRequest } from '../../ingress/edge/edge-request.ts'
 import { type Mount, RESOURCE_METADATA_PATH } from '../../ingress/hosts/host-paths.ts'

@@ -1,6 +1,6 @@
 import { SHARE_LINK_PARAMETER } from '#io/auth/tokens/link-claim.ts'
 import { isHeader, type RawHeaders } from '#core/http/headers.ts'
-import { URL_HEADERS } from '#io/log/header-log-filter.ts'
+import { URL_HEADERS } from '#io/log/redaction.ts'
 
 /** The share link credentials of a request. Only access control may read them. */
 export interface LinkTokens {

@@ -1,3 +1,4 @@
+import { redactTarget } from '#io/log/redaction.ts'
 import { TRACE_HEADER } from '#core/protocol/piko-headers.ts'
 import { RequestAttributes } from '#io/tracing/request-attributes.ts'
 import { epochOffsetMs, newSpanId, newTraceId, type SpanAttributes } from '#io/tracing/span.ts'
@@ -210,10 +211,9 @@ export class RequestTrace {
   }
 
   private outcomeAttributes({ request, attempts }: Outcome): SpanAttributes {
-    const queryIndex = request.target.indexOf('?')
     const attributes: Record<string, string | number> = {
       'piko.attempts': attempts,
-      'url.path': queryIndex === -1 ? request.target : request.target.slice(0, queryIndex),
+      'url.path': redactTarget(request.target),
       'server.address': request.host,
       'client.address': this.options.search.clientIp,
     }
