@@ -104,12 +104,12 @@ export function beginServer(
   flags: readonly string[],
   yaml = '',
   workers = WORKERS,
-  options: ServerOptions = DEV,
+  serverOptions: ServerOptions = DEV,
 ): StartingServer {
   const log = new LogWatch()
   const argv = lastWins([...SERVER_FLAGS, ...GRACE, ...AT_ONCE, ...flags])
   const config = loadConfig(serverConfig, { argv, file: settingsFile(yaml) })
-  const server = new Server(config, log, { ...options, pool: testWorkers(log, workers) })
+  const server = new Server(config, log, { ...serverOptions, pool: testWorkers(log, workers) })
   const stop = once(async (options) => server.shutdown(options))
   // Also for a node that fails to start: it may have opened some of its ports.
   cleanUp(async () => stop())

@@ -14,8 +14,8 @@ interface ForwardingSettings {
  * `proxy.forwarded`, `proxy.confine_host` and their defaults.
  *
  * A client that chooses these headers can get around access control, so a node with `proxy.auth` or
- * an access rule defaults to strict mode and confined hosts. Any other node passes `Host` on, as the
- * Go Piko does.
+ * an access rule defaults to strict mode and confined hosts. Any other node passes `Host` on, as
+ * the Go Piko does.
  */
 export class ForwardingPolicy {
   private readonly accessRules: Pick<AccessRules, 'hasExplicitRules'>
@@ -55,8 +55,8 @@ export class ForwardingPolicy {
     if (this.settings.forwarded === undefined) {
       yield (
         'with an access rule, proxy.forwarded defaults to strict for all endpoints: identity ' +
-          'headers from load balancers are removed, and raw TCP connections to HTTP listeners are ' +
-          'refused (set proxy.forwarded to choose another mode)'
+          'headers from load balancers are removed, and raw TCP connections to HTTP listeners ' +
+          'are refused (set proxy.forwarded to choose another mode)'
       )
     }
     if (this.hosts === 'assigned-or-named') {

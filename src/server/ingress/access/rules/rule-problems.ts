@@ -92,7 +92,7 @@ export class RuleProblems {
     }
   }
 
-  /** Reports ports with an IP allowlist whose endpoint a rule opens to everyone on the proxy port. */
+  /** Reports ports with an IP allowlist whose endpoint a rule makes public. */
   *findBypassedPorts(ports: readonly NumberedPort[]): Generator<ProblemDetails> {
     if (this.proxy.tls.clientCas !== '') return
     for (const { number, port } of ports) {
