@@ -61,7 +61,8 @@ describe.each([
     hasDatabase ? `--state-url=${(await startPostgres()).url}` : `--state-dir=${makeStateDir()}`
 
   test('the other nodes enforce a revocation even if the node that accepted it is killed right after the write', async () => {
-    const flags = [...FLAGS, ...(hasDatabase ? [await storage()] : [])]
+    // Without a database the nodes have no disks, so only replication can keep the revocation.
+    const flags = [...FLAGS, hasDatabase ? await storage() : '--dev']
     const stays = await startNodeProcess('stays', flags)
     expect(await admits(stays, 'valid')).toBe(true)
     const admitted: string[] = []

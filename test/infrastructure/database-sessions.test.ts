@@ -45,6 +45,7 @@ async function beginTransaction(workers: number) {
     startPostgres(),
     startNodeProcess('n1', [
       `--workers=${workers}`,
+      `--state-dir=${makeStateDir()}`,
       ...['proxy', 'upstream'].map((port) => `--${port}.auth.ecdsa-public-key-file=${keyFile}`),
     ]),
   ])

@@ -3,6 +3,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { startPostgres, whyNoPostgres } from '../support/servers/database-server.ts'
 import { eventually } from '../support/runner/eventually.ts'
 import { TwoSwitchNetwork, whyNoNamespaces } from '../support/network/network-namespaces.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
 import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
@@ -69,7 +70,7 @@ async function startSite() {
   )
   const server = 'server --cluster.secret=a-secret-of-at-least-thirty-two-bytes --cluster.node-id'
   const local = '--admin.bind-addr=127.0.0.1:8002 --cluster.gossip.bind-addr=127.0.0.1:8003'
-  const n1 = piko(cloud, `${server}=n1 ${local}`)
+  const n1 = piko(cloud, `${server}=n1 ${local} --state-dir=${makeStateDir()}`)
   const postgres = await startPostgres(undefined, network.runOn(db))
   await Promise.all([n1.line(/"node started"/), ...hosts.map(async (host) => host.line(/ready/))])
   const ports = ['proxy', 'upstream', 'admin', 'cluster.gossip']

@@ -32,7 +32,6 @@ async function startSites(settings) {
   const nginx = await startNginx('', ...sites)
   const proxy = {
     public_url: 'https://*.piko.test',
-    forwarded: 'strict',
     auth: { hmac_secret_key: key.verifier },
     access: [{ endpoint: 'www', allow: ['public'] }],
     ...settings,
@@ -71,7 +70,8 @@ const CLIENTS = {
 
 test.each([
   { settings: { confine_host: true }, sites: ['www', 'www', 'www'] },
-  { settings: {}, sites: ['wiki', 'payroll', 'wiki'] },
+  { settings: {}, sites: ['www', 'www', 'www'] },
+  { settings: { confine_host: false }, sites: ['wiki', 'payroll', 'wiki'] },
 ])('with $settings, anonymous clients of www read $sites', async ({ settings, sites }) => {
   for (const proxy of await startSites(settings)) {
     expect((await send(proxy, { headers: { 'x-piko-endpoint': 'wiki' } })).status).toBe(401)
