@@ -1,3 +1,4 @@
+import { join } from 'node:path'
 import type { Page } from 'playwright-core'
 import { WebSocketServer } from 'ws'
 import { freePorts } from '../../benchmarks/free-ports.ts'
@@ -63,6 +64,7 @@ export async function startGuideNode(
   const node = startPiko(
     'server',
     `--config.path=${file}`,
+    `--state-dir=${join(folder, 'node')}`,
     `--proxy.tls.cert=${cert}`,
     `--proxy.tls.key=${key}`,
     `--proxy.bind-addr=127.0.0.1:${ports.proxy}`,
