@@ -78,7 +78,7 @@ async function serveSigned(build: string, port: number, signFlags = '') {
   const { cert, key } = ca.issue({ names: ['IP:127.0.0.1'] })
   const node = new RunningProgram([
     build,
-    ...'server --downloads.enabled --shutdown.delay=0'.split(' '),
+    ...'server --dev --downloads.enabled --shutdown.delay=0'.split(' '),
     ...['proxy', 'admin', 'cluster.gossip'].map((name) => `--${name}.bind-addr=127.0.0.1:0`),
     `--upstream.bind-addr=127.0.0.1:${port}`,
     `--upstream.public-url=https://127.0.0.1:${port}`,
