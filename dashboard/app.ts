@@ -31,10 +31,7 @@ export class App {
     }, 1_000)
   }
 
-  /**
-   * Fetches the available sign-in methods. Older nodes don't serve sign-in.json and only support
-   * tokens.
-   */
+  /** Fetches the available sign-in methods. Offers tokens if the node does not respond. */
   async loadSignIn(): Promise<void> {
     const request = fetch('sign-in.json').then(async (response) =>
       response.ok ? response.json() : undefined,

@@ -67,9 +67,7 @@ export function Shell(): JSX.Element {
     status === 401 ||
     cluster.failure?.code === 'insufficient-scope' ||
     (status === 403 && signIn.value?.login?.user !== undefined)
-  // Older nodes don't report `may_write`. Show the controls anyway; the node rejects unauthorized
-  // writes.
-  const canWrite = cluster.value !== undefined && cluster.value.may_write !== false
+  const canWrite = cluster.value?.may_write === true
   useEffect(() => {
     document.title = `${title} – Piko`
   }, [title])

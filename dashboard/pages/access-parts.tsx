@@ -18,7 +18,7 @@ const METHOD_NAMES: Readonly<Record<string, string>> = {
   forward: 'forward auth',
 }
 
-/** Names an endpoint's widest access. Renders nothing for older nodes, which do not report it. */
+/** Names an endpoint's widest access. Renders nothing while it is unknown. */
 export function AccessBadge({
   access,
 }: {

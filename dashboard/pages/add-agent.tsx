@@ -168,7 +168,6 @@ function buildJoinKeyRequest(form: FormData): JoinKeyRequestDocument {
     expires_in: getField('expires_in'),
     tenant: getField('tenant'),
     approve: form.has('approve'),
-    // Version 0.3.0 nodes reject these properties, so omit them when they have default values.
     ...(sharedEndpoints.length > 0 && { shared: sharedEndpoints }),
     ...((reenroll === 'approve' || reenroll === 'allow') && { reenroll }),
   }
@@ -190,8 +189,7 @@ function EnrollmentInstructions(props: {
     key,
     names,
     uses: maxUses,
-    // oxlint-disable-next-line typescript/no-useless-default-assignment -- absent in 0.3.0
-    shared: sharedEndpoints = [],
+    shared: sharedEndpoints,
     expires_at: expiresAt,
   } = props.joinKey
   const { value: addresses, failure } = useDocument<AddressesDocument>('/addresses', 60_000)

@@ -119,8 +119,7 @@ export function Allowlist({ tunnels }: { tunnels: readonly TunnelDocument[] }): 
       {replicas.length === 0 && <p class="label">Available only while an agent is connected.</p>}
       {unreportedNames.length > 0 && (
         <p class="label">
-          Not reported by {formatNames(unreportedNames)}. Agents can withhold their allowlist, and
-          older versions do not report it.
+          Not reported by {formatNames(unreportedNames)}. Agents can withhold their allowlist.
         </p>
       )}
     </section>

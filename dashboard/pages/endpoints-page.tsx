@@ -99,7 +99,7 @@ function EndpointTable({ result, traffic, isFiltered }: EndpointTableProps): JSX
   if (total === 0) return <NoEndpoints isFiltered={isFiltered} />
   const hasTenants = endpoints.some(({ tenant_id: tenant }) => tenant !== '')
   const trafficByEndpoint = new Map(
-    traffic?.health?.map((endpointTraffic) => [
+    traffic?.health.map((endpointTraffic) => [
       getEndpointKey({ ...endpointTraffic, id: endpointTraffic.endpoint_id }),
       endpointTraffic,
     ]),
@@ -174,7 +174,7 @@ function createCountColumn(title: string, outcomes: readonly RequestOutcome[]): 
     isNumber: true,
     cell: ({ id, tenant_id: tenantId, health }) => {
       if (health === undefined) return '–'
-      const count = outcomes.reduce((sum, outcome) => sum + (health.outcomes?.[outcome] ?? 0), 0)
+      const count = outcomes.reduce((sum, outcome) => sum + (health.outcomes[outcome] ?? 0), 0)
       return <OutcomeLink count={count} outcomes={outcomes} endpoint={{ id, tenantId }} />
     },
   }

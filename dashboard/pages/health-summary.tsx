@@ -1,7 +1,6 @@
 import { useSignal } from '@preact/signals'
 import type { JSX } from 'preact'
 import type { AgentsDocument } from '#server/features/agents/directory/agent-operations.ts'
-import type { LimitsDocument } from '#server/features/limits/limit-documents.ts'
 import type { ClusterDocument } from '#server/features/nodes/cluster-operations.ts'
 import type { ProblemsDocument } from '#server/features/problems/problems.ts'
 import type { EndpointTrafficDocument } from '#server/features/traffic/traffic-operations.ts'
@@ -29,7 +28,6 @@ export function HealthSummary({ cluster, isFirstStart }: HealthSummaryProps): JS
     cluster,
     endpoints: traffic.value?.health ?? [],
     pendingAgentCount: pending.value?.total ?? 0,
-    limits: useDocument<LimitsDocument>('/limits', 30_000).value,
     reportedProblems: reported.value,
     nowMs: useApp().nowMs.value,
   })

@@ -1,15 +1,13 @@
 import type { ClusterDocument } from '#server/features/nodes/cluster-operations.ts'
-import type { LimitsDocument } from '#server/features/limits/limit-documents.ts'
 import type { ProblemsDocument } from '#server/features/problems/problems.ts'
 import type { EndpointHealthDocument } from '#server/features/traffic/traffic-operations.ts'
 import { WARNING_CODES } from '#server/base/problems/problem-list.ts'
 import { compareNaturally } from '#std/natural-order.ts'
-import { pluralize, formatDuration } from '../parts/quantities.ts'
+import { pluralize } from '../parts/quantities.ts'
 import { toSentence, type Tone } from '../parts/state.tsx'
 import { buildHref } from '../router.ts'
 import { formatEndpoint } from './access-parts.tsx'
 import { assessEndpoint } from './endpoint-health.ts'
-import { listCertificates } from './limit-totals.ts'
 
 /** An issue that needs an operator's attention, with a link to the relevant page. */
 export interface Problem {
@@ -27,23 +25,19 @@ export interface HealthInputs {
   readonly cluster: ClusterDocument
   readonly endpoints: readonly EndpointHealthDocument[]
   readonly pendingAgentCount: number
-  /** `limits` and `reportedProblems` are undefined until they have loaded. */
-  readonly limits: LimitsDocument | undefined
+  /** Undefined until it has loaded. */
   readonly reportedProblems: ProblemsDocument | undefined
   readonly nowMs: number
 }
 
-export const EXPIRY_WARNING_THRESHOLD_MS = 14 * 86_400_000
-
 /** Lists everything that needs an operator's action. Endpoints come last, as they may be many. */
 export function findProblems(inputs: HealthInputs): Problem[] {
-  const { cluster, limits, reportedProblems, nowMs } = inputs
+  const { cluster, reportedProblems, nowMs } = inputs
   return [
     ...findApprovals(inputs.pendingAgentCount),
     ...(reportedProblems === undefined ? [] : mergeReportedProblems(reportedProblems)),
     ...findNodeProblems(cluster),
     ...(reportedProblems === undefined ? [] : findMissingReports(reportedProblems, cluster)),
-    ...(limits === undefined ? [] : findCertificateProblems(limits, nowMs)),
     ...findEndpointProblems(inputs.endpoints, nowMs),
   ]
 }
@@ -122,29 +116,4 @@ function selectPage(problemCode: string): string {
   if (/rule|^users-file-|^port-/.test(problemCode)) return 'access'
   if (problemCode.startsWith('tenant-')) return 'tenants'
   return problemCode.startsWith('certificate-') ? 'security' : 'nodes'
-}
-
-/**
- * Checks certificate expiry for nodes older than 0.4.0, which don't report problems. A certificate
- * shared by several nodes is listed once.
- */
-function findCertificateProblems(limits: LimitsDocument, nowMs: number): Problem[] {
-  const legacyCertificates = listCertificates(limits).filter(
-    ({ renew_by: renewBy }) => renewBy === undefined,
-  )
-  return legacyCertificates.flatMap(({ port, expires_at: expiresAt, nodes }): Problem[] => {
-    const expiresMs = Date.parse(expiresAt)
-    if (expiresMs - nowMs > EXPIRY_WARNING_THRESHOLD_MS) return []
-    const subject = `The ${port} port certificate on ${nodes.join(', ')}`
-    const day = new Date(expiresMs).toLocaleDateString()
-    return expiresMs <= nowMs
-      ? [{ tone: 'bad', text: `${subject} expired on ${day}.`, href: buildHref(['security']) }]
-      : [
-          {
-            tone: 'warning',
-            text: `${subject} expires in ${formatDuration(expiresMs - nowMs)}, on ${day}.`,
-            href: buildHref(['security']),
-          },
-        ]
-  })
 }

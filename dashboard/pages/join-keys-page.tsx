@@ -115,8 +115,7 @@ const COLUMNS: readonly Column<JoinKey>[] = [
   },
   {
     title: 'Endpoints',
-    // oxlint-disable-next-line typescript/no-useless-default-assignment -- absent in 0.3.0
-    cell: ({ listen, shared: sharedEndpoints = [] }) => (
+    cell: ({ listen, shared: sharedEndpoints }) => (
       <>
         {listen.join(', ')}
         {sharedEndpoints.length > 0 && (

@@ -23,7 +23,7 @@ export function listCertificates(limits: LimitsDocument): WithNodes<Certificate>
 
 /** Lists each port's access policy, unauthenticated ports first. */
 export function listPorts(limits: LimitsDocument): WithNodes<Port>[] {
-  return mergeAcrossNodes(limits, ({ ports = [] }) => ports).toSorted(
+  return mergeAcrossNodes(limits, ({ ports }) => ports).toSorted(
     (a, b) => Number(b.open) - Number(a.open),
   )
 }

@@ -78,13 +78,11 @@ export function Rollouts(): JSX.Element {
   )
 }
 
-/** Nodes up to 0.6.0 report only the state. */
 function RolloutHealth({
-  state,
   health,
   summary,
-}: Pick<RolloutDocument, 'state'> & Partial<RolloutDocument>): JSX.Element {
-  const [tone, label] = HEALTHS[health ?? state]
+}: Pick<RolloutDocument, 'health' | 'summary'>): JSX.Element {
+  const [tone, label] = HEALTHS[health]
   return (
     <div class="update-failure">
       <StatusIndicator tone={tone}>{label}</StatusIndicator>

@@ -11,7 +11,6 @@ import { Age, TimeUntil } from '../parts/time.tsx'
 import { buildHref } from '../router.ts'
 import { AutomaticCertificates } from './automatic-certificates.tsx'
 import { PortClients, usePorts } from './endpoint-ports.tsx'
-import { EXPIRY_WARNING_THRESHOLD_MS } from './health.ts'
 import {
   listBans,
   listCertificates,
@@ -62,9 +61,6 @@ const TCP_PORTS_SHOWN = 10
 
 function Ports({ limits }: LimitsProps): JSX.Element {
   const tcpPorts = usePorts().value?.ports ?? []
-  const legacyNodeIds = limits.nodes
-    .filter(({ ports }) => ports === undefined)
-    .map((node) => node.node_id)
   return (
     <section>
       <h2>Port access</h2>
@@ -100,22 +96,15 @@ function Ports({ limits }: LimitsProps): JSX.Element {
             : 'Review public access'}
         </a>
       </p>
-      {legacyNodeIds.length > 0 && (
-        <p class="label">Not reported by {legacyNodeIds.join(', ')} (older version).</p>
-      )}
     </section>
   )
 }
 
 function Certificates({ limits }: LimitsProps): JSX.Element {
   const { nowMs } = useApp()
-  const getExpiryTone = (expiresAt: string, renewBy: string | undefined) => {
+  const getExpiryTone = (expiresAt: string, renewBy: string) => {
     if (Date.parse(expiresAt) <= nowMs.value) return 'bad'
-    const warnAtMs =
-      renewBy === undefined
-        ? Date.parse(expiresAt) - EXPIRY_WARNING_THRESHOLD_MS
-        : Date.parse(renewBy)
-    return warnAtMs <= nowMs.value ? 'warning' : 'good'
+    return Date.parse(renewBy) <= nowMs.value ? 'warning' : 'good'
   }
   return (
     <ListSection

@@ -24,7 +24,7 @@ export function TunnelTable({ tunnels, onChange }: TunnelTableProps): JSX.Elemen
     title: '',
     cell: (tunnel) => <DisconnectButton tunnel={tunnel} onChange={onChange} />,
   }
-  const hasTokens = tunnels.some(hasToken)
+  const hasTokens = tunnels.some((tunnel) => tunnel.token_key_fingerprint !== undefined)
   return (
     <DataTable
       caption="Tunnels"
@@ -76,11 +76,6 @@ const TOKEN_COLUMNS: readonly Column<TunnelDocument>[] = [
       expiresAt === undefined ? 'never' : <TimeUntil time={expiresAt} />,
   },
 ]
-
-/** Older nodes report only a token's expiry. */
-function hasToken(tunnel: TunnelDocument): boolean {
-  return (tunnel.token_key_fingerprint ?? tunnel.token_expires_at) !== undefined
-}
 
 function TokenIdentity({ tunnel }: { readonly tunnel: TunnelDocument }): JSX.Element {
   const { token_subject: subject, token_id: id, token_key_fingerprint: fingerprint } = tunnel

@@ -14,7 +14,7 @@ export function getIncompleteUntil(traffic: TrafficDocument): string | undefined
 
 /** Explains the shaded part of the charts, which would otherwise look like a rise in traffic. */
 export function MissingHistory({ traffic }: { readonly traffic: TrafficDocument }): JSX.Element {
-  const { history_since: since, missing_history: gaps = [] } = traffic
+  const { history_since: since, missing_history: gaps } = traffic
   const lastGap = gaps.at(-1)
   return (
     <>

@@ -40,12 +40,12 @@ export function TrafficCharts({
         lines={[
           {
             name: 'failed',
-            values: toRates(({ outcomes = {} }) => countFailures(outcomes)),
+            values: toRates(({ outcomes }) => countFailures(outcomes)),
             tone: 'error',
           },
           {
             name: 'denied',
-            values: toRates(({ outcomes }) => outcomes?.['denied'] ?? 0),
+            values: toRates(({ outcomes }) => outcomes['denied'] ?? 0),
             tone: 'warning',
           },
         ]}

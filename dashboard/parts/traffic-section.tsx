@@ -23,8 +23,7 @@ export function useTraffic(endpoint?: Required<CommandEndpoint>): DocumentState<
   const minutes = useRange()
   const query = new URLSearchParams({
     ...(endpoint && { endpoint: endpoint.id, tenant: endpoint.tenantId }),
-    // Older nodes behind the same load balancer reject this parameter.
-    ...(minutes !== DEFAULT_RANGE && { minutes }),
+    minutes,
   })
   return useLastValue(useDocument(`/traffic?${query}`, 3_000))
 }

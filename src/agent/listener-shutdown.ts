@@ -104,7 +104,7 @@ export class ListenerShutdown {
   }
 
   /**
-   * Whether the endpoint has more tunnels than this agent opened. If the node is too old to say,
+   * Whether the endpoint has more tunnels than this agent opened. If the node does not say,
    * a replacement is assumed, because the final drain could abort requests that a replica would
    * have served.
    */

@@ -34,7 +34,10 @@ export interface ResumableDialOptions extends ConnectTarget {
   readonly logger?: ClientLogger | undefined
 }
 
-const UNSUPPORTED = { refused: 'unavailable', reason: 'the node is too old to resume' } as const
+const UNSUPPORTED = {
+  refused: 'unavailable',
+  reason: 'the node cannot resume connections',
+} as const
 /** Fits one full socket read with its headers. */
 const SLAB_BYTES = 65 * 1024
 
@@ -125,7 +128,7 @@ async function openPath(
     if (isFromNode && verdict === undefined) return UNSUPPORTED
     // `piko forward` does not send a token again that a node has just rejected.
     if (hasServerCode(error, 'invalid-token')) verdict = 'denied'
-    // Only a node's verdict is final. A load balancer or an older node may send any status.
+    // Only a node's verdict is final. A load balancer may send any status.
     const refused = verdict === 'denied' || verdict === 'replaced' ? verdict : 'unavailable'
     return { refused, reason: describeError(error) }
   }

@@ -33,7 +33,7 @@ export interface ListenerState {
   readonly problems: Readonly<Partial<Record<ProblemCode, string | undefined>>>
 }
 
-/** What a node has reported. Older nodes and the Go Piko report neither status nor proxy URL. */
+/** What a node has reported. The Go Piko reports neither status nor proxy URL. */
 export interface NodeReport {
   readonly status: EndpointStatus | undefined
   readonly proxyUrl: string | undefined

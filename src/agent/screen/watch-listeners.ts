@@ -98,7 +98,7 @@ class ListenerPoller {
     let intervalMs = STATUS_INTERVAL_MS
     try {
       const status = await fetchEndpointStatus(this.target, this.active.endpointId)
-      // In a mixed cluster, an older node's 404 does not outdate another node's response.
+      // A load balancer's 404 does not outdate a node's response.
       this.status = status ?? this.status
       if (status?.certificate === 'pending') intervalMs = PENDING_STATUS_INTERVAL_MS
       if (this.status === undefined) intervalMs = Number.POSITIVE_INFINITY

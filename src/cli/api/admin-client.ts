@@ -51,9 +51,7 @@ export interface StatusRequest {
   readonly path: string
   /** The message to show for a 404. */
   readonly notFound?: string
-  /**
-   * If true, a 404 yields undefined instead of an error. Used for resources that older nodes lack.
-   */
+  /** If true, a 404 yields undefined instead of an error. For pages that the Go Piko lacks. */
   readonly isOptional?: boolean
 }
 
@@ -115,7 +113,7 @@ export async function callApi(config: AdminConfig, call: ApiCall): Promise<unkno
   if (response.status === 200 && parsedBody !== undefined) return parsedBody
   const reason = explainRefusal(response, config)
   if (reason !== '') throw createError(reason, response.status, parseError(response.text)?.code)
-  const hint = 'either the node runs an older version, or this is not an admin port'
+  const hint = 'either the node is a Go Piko server, or this is not an admin port'
   throw createError(`${config.server.url} has no admin API (status ${response.status}): ${hint}`)
 }
 

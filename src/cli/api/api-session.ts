@@ -115,18 +115,13 @@ export function isNotFound(error: unknown): error is AdminError {
   return error instanceof AdminError && error.status === 404
 }
 
-/** A rejection handler for data that may not exist, or that an older node does not offer. */
-export function ignoreNotFound(error: unknown): undefined {
-  if (!isNotFound(error)) throw error
-}
-
-/** A rejection handler for details that an older node lacks or a scoped token may not read. */
+/** A rejection handler for details that may not exist, or that a scoped token may not read. */
 export function ignoreUnavailable(error: unknown): undefined {
-  if (!(error instanceof AdminError && error.serverCode === 'insufficient-scope'))
-    ignoreNotFound(error)
+  const isOutOfScope = error instanceof AdminError && error.serverCode === 'insufficient-scope'
+  if (!isOutOfScope && !isNotFound(error)) throw error
 }
 
-/** Drops the properties that no flag has set. Older nodes reject properties they do not know. */
+/** Drops the properties that no flag has set. */
 export function omitEmpty(properties: object): Record<string, unknown> {
   const isEmpty = (value: unknown): boolean =>
     Array.isArray(value) ? value.length === 0 : (value ?? '') === '' || value === false

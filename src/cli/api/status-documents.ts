@@ -25,9 +25,7 @@ export interface GossipNodeStatus {
   readonly version: number
   readonly left: boolean
   readonly unreachable: boolean
-  /**
-   * When the node's gossip state expires, as an RFC 3339 timestamp. Not reported by older nodes.
-   */
+  /** When the node's gossip state expires, as an RFC 3339 timestamp. */
   readonly expiry?: string
 }
 
@@ -49,7 +47,7 @@ export type EndpointUpstreams = Readonly<Record<string, readonly UpstreamStatus[
 
 interface UpstreamStatus {
   readonly remote_addr: string
-  /** The upstream's affinity. Older nodes report neither this nor `share`. */
+  /** The upstream's affinity. */
   readonly affinity?: string
   /** The upstream's fraction of the requests, from 0 to 1. */
   readonly share?: number

@@ -152,11 +152,8 @@ async function* exportPages(
   const key = generateExportKey()
   let cursor: string | undefined
   do {
-    let page = await fetchPage({ cursor })
-    // A node exports some records only in encrypted form, and withholds them until it receives an
-    // encryption key (`seal_key`). Send the key only when needed, because older nodes reject that
-    // property.
-    if (page.withheld !== undefined) page = await fetchPage({ cursor, seal_key: key })
+    // A node exports some records only in encrypted form, for which it needs `seal_key`.
+    const page = await fetchPage({ cursor, seal_key: key })
     const decryptedRecords = page.sealed === undefined ? [] : decryptRecords(page.sealed, key)
     const records = decryptedRecords.concat(page.records)
     onRecords(records.length)

@@ -211,7 +211,7 @@ entries:
   )
 })
 
-test('"gossip nodes" shows no expiry or internal entries for nodes on an older release', async () => {
+test('"gossip nodes" shows no expiry or internal entries if the node reports none', async () => {
   const { expiry: _expiry, ...about } = GOSSIP_N1
   const entry = { key: 'proxy_addr', value: '192.0.2.1:8000', version: 1, deleted: false }
   const { url } = await adminPort({

@@ -162,7 +162,7 @@ const proxyEndpointsCommand = defineStatusCommand({
   },
 })
 
-/** Fetches the upstreams of every endpoint. The Go Piko and older nodes only report counts. */
+/** Fetches the upstreams of every endpoint. The Go Piko only reports counts. */
 async function fetchUpstreams(config: StatusConfig, operation: string): Promise<EndpointUpstreams> {
   const status = await fetchStatus(config, { operation, path: 'upstream/endpoints?verbose' })
   const upstreams = status as EndpointUpstreams

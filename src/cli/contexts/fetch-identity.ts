@@ -64,8 +64,7 @@ export function toIdentityView(identity: Awaited<ReturnType<typeof fetchIdentity
     expires: identity.refreshable
       ? 'when your identity provider ends the session'
       : (identity.expires_at ?? 'never'),
-    shares:
-      rows?.length === 0 ? 'none' : (rows ?? (account && 'this node is too old to list them')),
+    shares: rows?.length === 0 ? 'none' : rows,
     shares_not_shown: total - (shares?.length ?? 0) || undefined,
   }
 }

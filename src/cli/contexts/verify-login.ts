@@ -53,7 +53,7 @@ export async function verifyLogin(
 
 const asSummary = shapeValidator({ may_write: 'boolean' })
 
-/** Returns false if the node does not say, as before 0.4.0. */
+/** Returns false if the node does not say, as the Go Piko does not. */
 async function deniesWrites(login: Login): Promise<boolean> {
   const body = await get(login, 'admin', '/api/v1/cluster')
     .then(async (response) => readText(response, SUMMARY_BYTES_MAX))

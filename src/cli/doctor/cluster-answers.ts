@@ -69,7 +69,7 @@ async function queryPeer(target: AdminConfig, id: string): Promise<NodeResponse>
 
 /**
  * Queries a peer whose admin port is bound to loopback. Returns undefined if the port is not on
- * loopback, or if either node is older than 0.4.0.
+ * loopback, or if the entry node has no report from the peer.
  */
 async function queryLoopbackPeer(
   entryNode: StatusTarget,
@@ -114,7 +114,7 @@ function withClockOffset(report: NodeReport, sentMs: number): ReportWithClockOff
 }
 
 /**
- * Builds the error for a response from the wrong node. Before 0.4.0, a node can respond in place of
+ * Builds the error for a response from the wrong node. A Go Piko node can respond in place of
  * another, e.g. when both advertise a loopback address.
  */
 function wrongNodeError(expectedId: string, actualId: string): CheckError {

@@ -19,6 +19,8 @@ const REPORT: ReportWithClockOffset = {
   certificates: [],
   durable: true,
   problems: [],
+  advisories: [],
+  sharing: { enabled: false, http_only: false, has_shares: false, domain: '' },
 }
 
 /** A node that sees `others`: active ones by their ids, or with a status: `n2 left`. */
@@ -58,11 +60,10 @@ test('runClusterChecks: a node that has left is not reported as missing', () => 
 })
 
 test('runClusterChecks: reports version mismatches, including nodes that report no version', () => {
-  const older = { ...node('n3', ['n1', 'n2']), report: undefined }
-  expect(findingsOf(node('n1', ['n2', 'n3']), node('n2', ['n1', 'n3']), older)).toEqual([
+  const silent = { ...node('n3', ['n1', 'n2']), report: undefined }
+  expect(findingsOf(node('n1', ['n2', 'n3']), node('n2', ['n1', 'n3']), silent)).toEqual([
     'warning versions: n1, n2: runs 1.0.0',
-    'warning versions: n3: runs an older version',
-    'skipped problems: n3: runs an older version that does not support this check',
+    'warning versions: n3: runs an unknown version',
   ])
 })
 
@@ -77,12 +78,6 @@ test('runClusterChecks: an identical finding on several nodes is listed once', (
   const report = { hmac_keys: [{ auth: 'proxy.auth', bytes: 31 }] }
   expect(findingsOf(node('n1', ['n2'], report), node('n2', ['n1'], report))).toEqual([
     'error keys: n1, n2: the HMAC key in proxy.auth has only 31 bytes, so tokens can be forged',
-  ])
-})
-
-test('runClusterChecks: the storage check does not pass for nodes that do not report storage', () => {
-  expect(findingsOf(node('n1', [], { durable: undefined }))).toEqual([
-    'skipped storage: n1: runs an older version that does not support this check',
   ])
 })
 
@@ -140,11 +135,4 @@ test('runClusterChecks: names every share domain if the nodes disagree', () => {
   expect(findingsOf(...nodes)).toEqual(
     ids.map((id) => expect.stringMatching(`^error sharing: ${id}: .* ${id}.test`)),
   )
-})
-
-test('runClusterChecks: reports nodes that are too old for sharing.http_only', () => {
-  const sharing = { enabled: true, domain: '', http_only: true }
-  expect(findingsOf(node('n1', ['old'], { sharing }), node('old', ['n1']))).toEqual([
-    expect.stringMatching(/^warning rules: old: .*sharing.http_only/),
-  ])
 })

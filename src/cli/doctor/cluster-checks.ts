@@ -3,16 +3,11 @@ import { type ProblemCode, WARNING_CODES } from '#server/base/problems/problem-l
 import { formatDuration } from '#std/duration.ts'
 import type { Check } from './check.ts'
 import type { ReportWithClockOffset, NodeResponse } from './cluster-answers.ts'
-import { EXPIRY_WARNING_THRESHOLD_MS, SKEW_MAX_MS } from './piko-checks.ts'
+import { SKEW_MAX_MS } from './piko-checks.ts'
 
 /** A check result without the check's name. */
 type Finding = Omit<Check, 'check'>
 type Report = ReportWithClockOffset & { readonly id: string }
-
-const NOT_REPORTED: Finding = {
-  status: 'skipped',
-  detail: 'runs an older version that does not support this check',
-}
 
 const NO_SHARE_DOMAIN: Finding = {
   status: 'warning',
@@ -52,7 +47,8 @@ const CHECK_BY_PROBLEM_CODE: ReadonlyMap<string, string> = new Map<ProblemCode, 
 const CHECKS: readonly {
   readonly check: string
   readonly ok: string
-  readonly find: (
+  /** Finds what the nodes do not report as problems. */
+  readonly find?: (
     reports: readonly Report[],
     responses: readonly NodeResponse[],
   ) => readonly Finding[]
@@ -83,7 +79,7 @@ const CHECKS: readonly {
     ok:
       "all access rules are valid, and none allows a trusted proxy's address or leaves " +
       'tenants unprotected',
-    find: (reports) => [...findRuleWarnings(reports), ...findNodesWithoutHttpOnly(reports)],
+    find: findRuleWarnings,
   },
   {
     check: 'headers',
@@ -110,10 +106,9 @@ const CHECKS: readonly {
   {
     check: 'certificates',
     ok: 'no certificate is missing, expired or about to expire',
-    find: (reports) => findExpiringCertificates(reports, Date.now()),
   },
   { check: 'storage', ok: 'every node has a state_dir or state_url', find: findMissingStorage },
-  { check: 'problems', ok: 'no node reports any other problem', find: findNodesWithoutProblemList },
+  { check: 'problems', ok: 'no node reports any other problem' },
 ]
 
 /**
@@ -121,14 +116,14 @@ const CHECKS: readonly {
  */
 export function runClusterChecks(responses: readonly NodeResponse[]): Check[] {
   const reports = responses.flatMap(({ id, report }) => (report ? [{ ...report, id }] : []))
-  return CHECKS.flatMap(({ check, ok, find }): Check[] => {
+  return CHECKS.flatMap(({ check, ok, find = () => [] }): Check[] => {
     if (responses.length === 0) return [{ check, status: 'skipped', detail: '' }]
     if (reports.length === 0 && check !== 'nodes') {
       return [
         {
           check,
           status: 'skipped',
-          detail: 'the nodes run an older version that does not support this check',
+          detail: 'the nodes do not support this check',
         },
       ]
     }
@@ -143,11 +138,8 @@ export function runClusterChecks(responses: readonly NodeResponse[]): Check[] {
  * problem, the earliest start time is shown.
  */
 function findReportedProblems(reports: readonly Report[], check: string): readonly Finding[] {
-  const allProblems = reports.flatMap(({ problems = [], advisories = [] }) => [
-    ...problems,
-    ...advisories,
-  ])
-  return mergeFindings(reports, ({ problems = [], advisories = [] }) =>
+  const allProblems = reports.flatMap(({ problems, advisories }) => [...problems, ...advisories])
+  return mergeFindings(reports, ({ problems, advisories }) =>
     [...problems, ...advisories]
       .filter(({ code }) => (CHECK_BY_PROBLEM_CODE.get(code) ?? 'problems') === check)
       .map(({ code, text, remedy }) => {
@@ -157,15 +149,6 @@ function findReportedProblems(reports: readonly Report[], check: string): readon
         const status = isAdvisory || WARNING_CODES.has(code) ? 'warning' : 'error'
         return { status, detail: `${text} (${code}, since ${since})`, advice: remedy }
       }),
-  )
-}
-
-function findNodesWithoutProblemList(
-  _: readonly Report[],
-  responses: readonly NodeResponse[],
-): readonly Finding[] {
-  return mergeFindings(responses, ({ report }) =>
-    report?.problems === undefined ? [NOT_REPORTED] : [],
   )
 }
 
@@ -194,17 +177,14 @@ function findVersionMismatches(responses: readonly NodeResponse[]): readonly Fin
   const versions = mergeFindings(responses, ({ report }) => [
     {
       status: 'warning',
-      detail: `runs ${report?.version ?? 'an older version'}`,
+      detail: `runs ${report?.version ?? 'an unknown version'}`,
       advice: 'finish the upgrade: mixed versions are only meant to run during an upgrade',
     },
   ])
   return versions.length > 1 ? versions : []
 }
 
-/**
- * Compares the nodes' clocks, unless a node already reports skew. Nodes before 0.4.0 do not check
- * clocks themselves.
- */
+/** Compares the nodes' clocks, unless a node already reports skew. */
 function findClockSkew(reports: readonly Report[]): Finding[] {
   if (findReportedProblems(reports, 'clocks').length > 0) return []
   const sortedByOffset = [...reports].sort((a, b) => a.aheadMs - b.aheadMs)
@@ -242,22 +222,8 @@ function findUnprotectedPorts(
 
 function findRuleWarnings(reports: readonly Report[]): readonly Finding[] {
   return mergeFindings(reports, ({ rule_warnings: warnings }): Finding[] =>
-    warnings === undefined
-      ? [NOT_REPORTED]
-      : warnings.map((detail) => ({ status: 'warning', detail })),
+    warnings.map((detail) => ({ status: 'warning', detail })),
   )
-}
-
-function findNodesWithoutHttpOnly(reports: readonly Report[]): readonly Finding[] {
-  if (!reports.some(({ sharing }) => sharing?.enabled && sharing.http_only)) return []
-  const finding: Finding = {
-    status: 'warning',
-    detail:
-      'is too old to enforce sharing.http_only, so anonymous clients may reach TCP services and ' +
-      'networks that accounts expose',
-    advice: 'upgrade the node, and set sharing.http_only on it',
-  }
-  return mergeFindings(reports, ({ sharing }) => (sharing === undefined ? [finding] : []))
 }
 
 function findIdentityWarnings(reports: readonly Report[]): readonly Finding[] {
@@ -274,20 +240,20 @@ function findHostWarnings(reports: readonly Report[]): readonly Finding[] {
   return mergeFindings(reports, (report) => toFindings(report.host_warnings, advice))
 }
 
-function toFindings(warnings: readonly string[] | undefined, advice: string): Finding[] {
-  return warnings?.map((detail) => ({ status: 'warning', detail, advice })) ?? [NOT_REPORTED]
+function toFindings(warnings: readonly string[], advice: string): Finding[] {
+  return warnings.map((detail) => ({ status: 'warning', detail, advice }))
 }
 
 /** The node that a client connects to enforces the share domain, so every node needs it. */
 function findUnisolatedShares(responses: readonly NodeResponse[]): readonly Finding[] {
-  const domains = [...new Set(responses.flatMap(({ report }) => report?.sharing?.domain || []))]
-  const hasShares = responses.some(({ report }) => report?.sharing?.has_shares)
+  const domains = [...new Set(responses.flatMap(({ report }) => report?.sharing.domain || []))]
+  const hasShares = responses.some(({ report }) => report?.sharing.has_shares)
   const risk = hasShares ? NO_SHARE_DOMAIN : NO_SHARES_YET
   return mergeFindings(responses, ({ report }): Finding[] => {
     const sharing = report?.sharing
     if (domains.length === 0) return sharing?.enabled ? [risk] : []
     if (!sharing?.domain || domains.length > 1) {
-      const advice = 'set the same sharing.domain on every node, upgrade older nodes, and restart'
+      const advice = 'set the same sharing.domain on every node, and restart'
       const detail = sharing?.domain
         ? `has the share domain ${sharing.domain}, but other nodes have a different one`
         : `does not enforce the share domain ${domains.join(' or ')}`
@@ -320,14 +286,13 @@ function formatNameList(names: readonly string[]): string {
 }
 
 function findPlaintextTokenPorts(reports: readonly Report[]): readonly Finding[] {
-  return mergeFindings(reports, ({ plain_token_ports: ports }): Finding[] => {
-    if (ports === undefined) return [NOT_REPORTED]
-    return ports.map((port) => ({
+  return mergeFindings(reports, ({ plain_token_ports: ports }): Finding[] =>
+    ports.map((port) => ({
       status: 'warning',
       detail: `the ${port} port accepts tokens over plain HTTP, so they can be intercepted`,
       advice: `set ${port}.tls, unless a load balancer terminates TLS in a trusted network`,
-    }))
-  })
+    })),
+  )
 }
 
 function findShortKeys(reports: readonly Report[]): readonly Finding[] {
@@ -342,26 +307,8 @@ function findShortKeys(reports: readonly Report[]): readonly Finding[] {
   )
 }
 
-/** Checks certificate expiry for nodes before 0.4.0, which do not report problems. */
-function findExpiringCertificates(reports: readonly Report[], nowMs: number): readonly Finding[] {
-  const legacyReports = reports.filter(({ problems }) => problems === undefined)
-  return mergeFindings(legacyReports, ({ certificates }) =>
-    certificates
-      .map((certificate) => ({ ...certificate, leftMs: Date.parse(certificate.expires) - nowMs }))
-      .filter(({ leftMs: remainingMs }) => remainingMs < EXPIRY_WARNING_THRESHOLD_MS)
-      .map(({ port, file, expires, leftMs: remainingMs }) => ({
-        status: remainingMs <= 0 ? 'error' : 'warning',
-        detail:
-          `the certificate ${file === undefined ? '' : `${file} `}of the ${port} port ` +
-          `${remainingMs <= 0 ? 'expired' : 'expires'} at ${expires}`,
-        advice: `renew the files in ${port}.tls; nodes reload them automatically`,
-      })),
-  )
-}
-
 function findMissingStorage(reports: readonly Report[]): readonly Finding[] {
-  return mergeFindings(reports, ({ durable, advisories = [] }): Finding[] => {
-    if (durable === undefined) return [NOT_REPORTED]
+  return mergeFindings(reports, ({ durable, advisories }): Finding[] => {
     if (durable || advisories.some(({ code }) => code === 'memory-only')) return []
     return [
       {

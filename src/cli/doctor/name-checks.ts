@@ -32,7 +32,7 @@ const PRIVATE_RANGES = new CidrSet([
 
 /** Checks the DNS records and automatic certificates of a cluster's public host names. */
 export async function checkPublicHostnames(config: AdminConfig): Promise<Check[]> {
-  // Ignore errors: older nodes lack these routes, and other checks report an unreachable node.
+  // Ignore errors: the Go Piko lacks these routes, and other checks report an unreachable node.
   const get = async (path: string): Promise<unknown> =>
     callApi(config, { operation: `get ${path}`, method: 'GET', path }).catch(() => undefined)
   const addresses = (await get('addresses')) as AddressesDocument | undefined

@@ -28,7 +28,7 @@ const PING_COUNT = 250
 const PACKET_BYTES = PING_COUNT * HEADER_BYTES
 
 /**
- * Opens a test tunnel and exchanges enough data to fill MTU-sized packets. Older nodes treat the
+ * Opens a test tunnel and exchanges enough data to fill MTU-sized packets. The Go Piko treats the
  * test tunnel as a real listener. This check declines any request that arrives on the tunnel, so
  * the node retries the request on another upstream.
  */

@@ -2,7 +2,6 @@ import type { EndpointDocument } from '#server/features/presence/endpoint-operat
 import type {
   EndpointTrafficDocument,
   EndpointHealthDocument,
-  TrafficDocument,
 } from '#server/features/traffic/traffic-operations.ts'
 import {
   formatOutcome,
@@ -11,27 +10,14 @@ import {
   type OutcomeCounts,
   REQUEST_OUTCOMES,
 } from '#server/proxy/request-outcome.ts'
-import { type ApiSession, ignoreNotFound } from '../api/api-session.ts'
+import type { ApiSession } from '../api/api-session.ts'
 import { formatAge } from '../api/terminal-table.ts'
 
 type EndpointName = Pick<EndpointHealthDocument, 'endpoint_id' | 'tenant_id'>
 
-/** Fetches the recent requests and errors of endpoints. Nodes up to 0.4.0 report none. */
-export async function fetchHealth(
-  api: ApiSession,
-): Promise<readonly EndpointHealthDocument[] | undefined> {
-  const traffic = await api
-    .call<EndpointTrafficDocument>('GET /traffic/endpoints')
-    .catch(ignoreNotFound)
-  return traffic?.health
-}
-
-/** Fetches the last 15 minutes of the cluster or one endpoint. Nodes up to 0.4.0 report none. */
-export async function fetchOutcomes(
-  api: ApiSession,
-  query: Record<string, string> = {},
-): Promise<Pick<TrafficDocument, 'outcomes' | 'reasons' | 'health'>> {
-  return (await api.call<TrafficDocument>('GET /traffic', { query }).catch(ignoreNotFound)) ?? {}
+/** Fetches the recent requests and errors of endpoints. */
+export async function fetchHealth(api: ApiSession): Promise<readonly EndpointHealthDocument[]> {
+  return (await api.call<EndpointTrafficDocument>('GET /traffic/endpoints')).health
 }
 
 /** Returns an entry such as `5 denied` for each outcome that occurred. */
@@ -47,7 +33,7 @@ export async function withHealth<Endpoint extends EndpointDocument>(
   endpoints: readonly Endpoint[],
 ): Promise<(Endpoint & Health)[]> {
   const healthByName = new Map(
-    (await fetchHealth(api))?.map(({ endpoint_id: id, tenant_id: tenantId, ...health }) => [
+    (await fetchHealth(api)).map(({ endpoint_id: id, tenant_id: tenantId, ...health }) => [
       `${tenantId}/${id}`,
       health,
     ]),
@@ -67,7 +53,7 @@ export function formatHealth({ health }: Health): string | undefined {
   if (health.failing) return 'failing'
   if (isDegraded(health, Date.now())) return 'degraded'
   // Denied requests say nothing about the service.
-  return health.outcomes?.['succeeded'] === undefined ? undefined : 'ok'
+  return health.outcomes['succeeded'] === undefined ? undefined : 'ok'
 }
 
 export function formatLastError({ health }: Health): string | undefined {

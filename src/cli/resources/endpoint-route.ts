@@ -17,8 +17,8 @@ export async function describeRoute(
   adminUrl: string,
   detail: EndpointDetailDocument,
 ): Promise<RouteDescription> {
-  const { id, tenant_id: tenantId, urls = [], via, connected } = detail
-  // The token may lack the scope, and 0.3.0 nodes have no `id` filter.
+  const { id, tenant_id: tenantId, urls, via, connected } = detail
+  // The token may lack the scope.
   const services =
     via === undefined ? [] : await api.list(SERVICES, { id, tenant: tenantId }).catch(() => [])
   const service = services.find((item) => item.id === id && item.tenant_id === tenantId)

@@ -7,6 +7,7 @@ import type {
   PublicEntryDocument,
 } from '#server/features/access/overview-documents.ts'
 import type { ExplanationDocument } from '#server/features/access/rule-operations.ts'
+import type { TrafficDocument } from '#server/features/traffic/traffic-operations.ts'
 import type { BlockDocument } from '#server/features/blocks/blocks.ts'
 import type { LimitsDocument } from '#server/features/limits/limit-documents.ts'
 import type {
@@ -38,7 +39,6 @@ import { formatAge } from '../api/terminal-table.ts'
 import { formatCell } from '../api/text-table.ts'
 import { CERTIFICATES } from './certificate.ts'
 import {
-  fetchOutcomes,
   formatOutcomes,
   formatHealth,
   formatLastError,
@@ -63,8 +63,8 @@ const ENDPOINTS: Collection<EndpointDocument & Health> = {
     HEALTH: formatHealth,
     REQUESTS: ({ health }) => health?.requests,
     FAILED: ({ health }) => health?.errors,
-    DENIED: ({ health }) => health && (health.outcomes?.['denied'] ?? 0),
-    'RATE LIMITED': ({ health }) => health && (health.outcomes?.['rate_limited'] ?? 0),
+    DENIED: ({ health }) => health && (health.outcomes['denied'] ?? 0),
+    'RATE LIMITED': ({ health }) => health && (health.outcomes['rate_limited'] ?? 0),
     'LAST ERROR': formatLastError,
   },
   optional: ['FAILED', 'DENIED', 'REQUESTS', 'RATE LIMITED', 'SINCE', 'TUNNELS', 'NODES'],
@@ -226,15 +226,17 @@ async function showEndpoint(invocation: EndpointInvocation): Promise<void> {
   const tenant = detail.tenant_id
   const [{ health, outcomes, reasons }, access, blocks, certificates, exposure] = await Promise.all(
     [
-      fetchOutcomes(api, { endpoint: id, tenant }),
+      api.call<TrafficDocument>('GET /traffic', { query: { endpoint: id, tenant } }),
       api
         .call<ExplanationDocument>('GET /access/explain', {
           query: { url: '/', endpoint: id, tenant },
         })
         .catch(ignoreUnavailable),
       api.list(BLOCKS),
-      findCertificates(api, detail.urls ?? []).catch(ignoreUnavailable),
-      fetchExposure(api, detail),
+      findCertificates(api, detail.urls).catch(ignoreUnavailable),
+      api
+        .call<EndpointAccessDocument>('GET /endpoints/{id}/access', { query: { tenant } })
+        .catch(ignoreUnavailable),
     ],
   )
   const block = blocks.find((entry) => entry.endpoint_id === id && entry.tenant_id === tenant)
@@ -263,17 +265,18 @@ async function showEndpoint(invocation: EndpointInvocation): Promise<void> {
           (access.rules.some((rule) => rule.path) ? ' (see the rules for paths)' : ''),
       open_to: exposure?.openings[0] && formatOpenings(exposure),
       health: formatHealth({ health }),
-      requests: outcomes && `${formatOutcomes(outcomes).join(', ') || 'none'} (last 15 minutes)`,
+      requests: `${formatOutcomes(outcomes).join(', ') || 'none'} (last 15 minutes)`,
       last_error: formatLastError({ health }),
       via: detail.via,
       target,
-      reasons: reasons?.length
-        ? reasons.map(({ outcome, count, reason }) => ({
-            outcome: formatOutcome(outcome),
-            count,
-            reason,
-          }))
-        : undefined,
+      reasons:
+        reasons.length > 0
+          ? reasons.map(({ outcome, count, reason }) => ({
+              outcome: formatOutcome(outcome),
+              count,
+              reason,
+            }))
+          : undefined,
       rules: access?.rules.map((rule) => ({
         rule: rule.name ?? `${rule.number} (file)`,
         path: rule.path,
@@ -294,17 +297,6 @@ function listAgents({ connected }: EndpointDetailDocument): object[] {
     address: tunnel.remote_addr,
     since: tunnel.connected_at,
   }))
-}
-
-/** Returns undefined for older nodes, which have neither `access` nor this route. */
-async function fetchExposure(
-  api: ApiSession,
-  { access, tenant_id: tenant }: EndpointDetailDocument,
-): Promise<EndpointAccessDocument | undefined> {
-  if (access === undefined) return undefined
-  return api
-    .call<EndpointAccessDocument>('GET /endpoints/{id}/access', { query: { tenant } })
-    .catch(ignoreUnavailable)
 }
 
 function formatOpenings(entry: EndpointAccessDocument | PublicEntryDocument): string {

@@ -14,7 +14,7 @@ test.each([
   vi.stubGlobal('PIKO_BUILD', JSON.stringify({ version: VERSION, image: built }))
   onTestFinished(() => vi.unstubAllGlobals())
   const steps = formatKubernetesSteps({
-    key: { names: 'acme-*', uses: 2, listen: ['{name}'] },
+    key: { names: 'acme-*', uses: 2, listen: ['{name}'], shared: [] },
     commands: { agentUrl: 'https://piko.test' },
     allow: [],
     image,

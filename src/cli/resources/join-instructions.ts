@@ -94,8 +94,8 @@ function formatValues(options: JoinOptions, release: string): string {
   }).replaceAll(/^\n/gm, '')
 }
 
-/** Prefers a shared endpoint. 0.3.0 nodes omit `shared`. */
+/** Prefers a shared endpoint. */
 function pickEndpoint({ shared, listen }: JoinOptions['key'], name: string): string {
-  const [pattern = name] = [...(shared ?? []), ...listen]
+  const [pattern = name] = [...shared, ...listen]
   return pattern.replaceAll('{name}', name).replace(/\*$/, '1')
 }

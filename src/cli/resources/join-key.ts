@@ -129,7 +129,8 @@ export const COMMANDS: readonly Command[] = [
         throw new UsageError('--update-key needs downloads.enabled on the nodes')
       const body = {
         ...options,
-        ...omitEmpty({ shared, reenroll: reenroll !== 'never' && reenroll }),
+        ...omitEmpty({ shared }),
+        reenroll,
         expires_in: formatDuration(expiresInMs),
         labels: Object.fromEntries(labels),
       }

@@ -6,9 +6,8 @@ import { section } from '#io/config/schema/section.ts'
 import { text } from '#io/config/schema/text-fields.ts'
 import type { ReleaseDocument } from '#server/features/releases/release-operations.ts'
 import type { RollbackDocument } from '#server/features/releases/rollback-operations.ts'
-import { AdminError } from '../api/admin-client.ts'
 import { type ApiInvocation, customCommand, runWrite } from '../api/api-command.ts'
-import { type Collection, ignoreUnavailable } from '../api/api-session.ts'
+import { type Collection } from '../api/api-session.ts'
 import { formatCell } from '../api/text-table.ts'
 import type { Command } from '#io/command/command.ts'
 import { UsageError } from '#io/command/usage.ts'
@@ -42,11 +41,10 @@ const ROLLBACKS: Collection<RollbackDocument> = {
   },
 }
 
-/** Older nodes report only `releases`. */
 interface ReleaseList {
   readonly releases: readonly ReleaseDocument[]
-  readonly rollbacks?: readonly RollbackDocument[]
-  readonly withdrawn?: readonly string[]
+  readonly rollbacks: readonly RollbackDocument[]
+  readonly withdrawn: readonly string[]
 }
 
 export const COMMANDS: readonly Command[] = [
@@ -71,11 +69,7 @@ export const COMMANDS: readonly Command[] = [
     flags: section({ rollback: flag({ help: 'List only the rollback statements.' }) }),
     routes: [RELEASES.route],
     run: async ({ api, output, flags, context }) => {
-      const {
-        releases,
-        rollbacks = [],
-        withdrawn = [],
-      } = await api.call<ReleaseList>(RELEASES.route)
+      const { releases, rollbacks, withdrawn } = await api.call<ReleaseList>(RELEASES.route)
       if (flags.rollback) return output.list(ROLLBACKS, rollbacks)
       output.list(RELEASES, releases)
       if (!output.isTable) return
@@ -128,11 +122,6 @@ export const COMMANDS: readonly Command[] = [
 async function publish(invocation: ApiInvocation): Promise<void> {
   const signature = readSignature(invocation.id)
   const isRollback = decodeUnverifiedRollback(signature) !== undefined
-  if (isRollback) {
-    const list = await invocation.api.call<ReleaseList>(RELEASES.route).catch(ignoreUnavailable)
-    if (list !== undefined && list.rollbacks === undefined)
-      throw new AdminError('this node is too old for rollback statements; upgrade the nodes first')
-  }
   await runWrite(invocation, {
     route: 'POST /releases',
     body: () => ({ signature }),

@@ -25,7 +25,7 @@ const ROLLOUTS: Collection<RolloutDocument> = {
     GROUP: 'group',
     VERSION: 'version',
     PERCENT: 'percent',
-    STATE: getHealth,
+    STATE: 'health',
     DEVICES: ({ devices }) => devices.total,
     SELECTED: ({ devices }) => devices.selected,
     UPDATED: ({ devices }) => devices.updated,
@@ -141,20 +141,13 @@ async function printRollout({ api, output, context }: ApiInvocation): Promise<vo
   }
   const hint = '; see "piko device list --search update-failed"'
   printDevices('failures', failures, devices.failed, hint)
-  // Nodes up to 0.6.0 omit the list.
-  if (!Array.isArray(attention)) return
   const total = devices.cannot_return + devices.silent + devices.other_build + devices.check_failing
   printDevices('need attention', attention, total)
 }
 
-/** Nodes up to 0.6.0 report only the state. */
-function getHealth({ state, health }: Partial<RolloutDocument>): string | undefined {
-  return health ?? state
-}
-
 /** Returns the properties that people see in another form. Empty ones are not printed. */
 function toView(rollout: RolloutDocument): object {
-  const state = rollout.summary ? `${rollout.health} (${rollout.summary})` : getHealth(rollout)
+  const state = rollout.summary ? `${rollout.health} (${rollout.summary})` : rollout.health
   return { state, health: '', summary: '', attempt: '', devices: formatDevices(rollout) }
 }
 

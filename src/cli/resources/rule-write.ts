@@ -12,24 +12,23 @@ export const WRITE_FLAGS = {
   yes: flag({ help: 'Widen access without asking.' }),
 }
 
-/** Sets, updates or deletes a rule, and reports the effect. Nodes up to 0.4.0 report none. */
+/** Sets, updates or deletes a rule, and reports the effect. */
 export async function writeRule(
   { api, output, context, flags, id: name }: ApiInvocation<Section<typeof WRITE_FLAGS>>,
   method: 'PUT' | 'PATCH' | 'DELETE',
   body?: Record<string, unknown>,
 ): Promise<void> {
-  const send = async (isDryRun: boolean): Promise<Partial<RuleWrittenDocument>> =>
+  const send = async (isDryRun: boolean): Promise<RuleWrittenDocument> =>
     api.call<RuleWrittenDocument>(`${method} /access/rules/{name}`, {
       body,
       query: isDryRun ? { dry_run: 'true' } : {},
     })
-  const report = (effect: EffectDocument | undefined): void =>
-    effect && context.warn(renderRuleEffect(name, effect))
+  const report = (effect: EffectDocument): void => context.warn(renderRuleEffect(name, effect))
   if (flags.dryRun) {
     const { effect } = await send(true)
     output.details(
       { name, dry_run: true, effect },
-      { rule: name, would_be: effect?.action, admits: effect?.admits },
+      { rule: name, would_be: effect.action, admits: effect.admits },
     )
     context.warn('piko: dry run: nothing was changed\n')
     return report(effect)
@@ -45,8 +44,7 @@ export async function writeRule(
       throw new AdminError('nothing was changed; pass --yes to override the stricter rule')
   }
   const { effect, ...result } = await send(false)
-  const action = effect?.action ?? (method === 'DELETE' ? 'deleted' : 'set')
-  const admits = effect?.admits === undefined ? '' : `: it admits ${effect.admits}`
-  output.written(`rule ${JSON.stringify(name)} ${action}${admits}`, { ...result, effect })
+  const admits = effect.admits === undefined ? '' : `: it admits ${effect.admits}`
+  output.written(`rule ${JSON.stringify(name)} ${effect.action}${admits}`, { ...result, effect })
   if (!mustConfirm) report(effect)
 }

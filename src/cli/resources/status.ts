@@ -1,17 +1,17 @@
 import { readPikoToken } from '#io/jwt/piko-token.ts'
 import type { LimitsDocument } from '#server/features/limits/limit-documents.ts'
+import type { TrafficDocument } from '#server/features/traffic/traffic-operations.ts'
 import type { ClusterDocument } from '#server/features/nodes/cluster-operations.ts'
 import { DAY_MS } from '#std/duration.ts'
 import { maskUrl } from '#std/mask-url.ts'
 import { customCommand, type ApiInvocation } from '../api/api-command.ts'
-import { type ApiSession, ignoreNotFound, SCANNED_ITEMS_MAX } from '../api/api-session.ts'
+import { type ApiSession, SCANNED_ITEMS_MAX } from '../api/api-session.ts'
 import type { Command } from '#io/command/command.ts'
 import { formatAge } from '../api/terminal-table.ts'
 import { CERTIFICATES } from './certificate.ts'
 import { DEVICES } from './device.ts'
 import {
   fetchHealth,
-  fetchOutcomes,
   formatOutcomes,
   formatEndpointName,
   formatLastError,
@@ -45,15 +45,15 @@ export const COMMANDS: readonly Command[] = [
 
 async function showStatus({ api, config, output }: ApiInvocation): Promise<void> {
   const { endpoints, tunnels, version } = await api.call<ClusterDocument>('GET /cluster')
-  const [nodes, { outcomes }, health, problems = [], certificates, tokens] = await Promise.all([
+  const [nodes, { outcomes }, health, problems, certificates, tokens] = await Promise.all([
     api.list(NODES),
-    fetchOutcomes(api),
+    api.call<TrafficDocument>('GET /traffic'),
     fetchHealth(api),
-    api.list(PROBLEMS).catch(ignoreNotFound),
+    api.list(PROBLEMS),
     fetchCertificates(api),
     fetchTokens(api, config.token.reveal()),
   ])
-  const failing = health?.filter((endpoint) => endpoint.failing && endpoint.share_error !== true)
+  const failing = health.filter((endpoint) => endpoint.failing && endpoint.share_error !== true)
   const expiring = selectExpiring([...certificates, ...tokens])
   const url = maskUrl(config.server.url)
   if (!output.isTable)
@@ -86,20 +86,18 @@ async function showStatus({ api, config, output }: ApiInvocation): Promise<void>
   print('Cluster', [`${url} (${version})`])
   print('Nodes', [counts.join(', ')])
   print('Endpoints', [`${endpoints} online`])
-  if (outcomes !== undefined) {
-    // Two lines keep all outcomes within a narrow terminal.
-    const entries = formatOutcomes(outcomes)
-    const lines = [entries.slice(0, 3), entries.slice(3)].map((line) => line.join(', '))
-    print(
-      'Requests',
-      lines.filter((line) => line !== ''),
-    )
-  }
+  // Two lines keep all outcomes within a narrow terminal.
+  const entries = formatOutcomes(outcomes)
+  const lines = [entries.slice(0, 3), entries.slice(3)].map((line) => line.join(', '))
+  print(
+    'Requests',
+    lines.filter((line) => line !== ''),
+  )
   print(
     'Failing',
-    failing?.map(
+    failing.map(
       (endpoint) => `${formatEndpointName(endpoint)}: ${formatLastError({ health: endpoint })}`,
-    ) ?? ['unknown; the node is older than 0.5.0'],
+    ),
   )
   print(
     'Problems',
@@ -125,7 +123,7 @@ function selectExpiring(expiries: readonly Expiry[]): { name: string; expires_at
 /** Omits automatic certificates whose renewal is on schedule, since those may be short-lived. */
 async function fetchCertificates(api: ApiSession): Promise<Expiry[]> {
   const { nodes } = await api.call<LimitsDocument>('GET /limits')
-  const automatic = (await api.list(CERTIFICATES).catch(ignoreNotFound)) ?? []
+  const automatic = await api.list(CERTIFICATES)
   const files = nodes.flatMap((node) => node.certificates)
 
   return [
@@ -139,9 +137,9 @@ async function fetchCertificates(api: ApiSession): Promise<Expiry[]> {
 /** Omits the tokens of enrolled devices, which renew them automatically. */
 async function fetchTokens(api: ApiSession, adminToken: string): Promise<Expiry[]> {
   const tunnels = await api.list(TUNNELS, {}, SCANNED_ITEMS_MAX)
-  const devices = await api.list(DEVICES, { state: 'online' }).catch(ignoreNotFound)
+  const devices = await api.list(DEVICES, { state: 'online' })
   const enrolledNames = new Set(
-    devices?.filter(({ enrollment }) => enrollment).map(({ name }) => name),
+    devices.filter(({ enrollment }) => enrollment).map(({ name }) => name),
   )
   const expiry = new Date(readPikoToken(adminToken).identity.expiresAtMs)
   return [

@@ -109,7 +109,7 @@ export const COMMANDS: readonly Command[] = [
   }),
 ]
 
-/** A revoked account's shares stay online on an older node, or with someone else's token. */
+/** A revoked account's shares stay online if they use someone else's token. */
 async function findRemainingSharesWarning(
   api: ApiSession,
   account: string,

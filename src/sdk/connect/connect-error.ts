@@ -74,8 +74,8 @@ const PERMANENT_STATUSES: ReadonlyMap<number | undefined, PikoErrorCode> = new M
 ])
 
 /**
- * Errors that identify a response as coming from Piko even without `x-piko-node`. The Go Piko,
- * older nodes and TLS ports omit that header.
+ * Errors that identify a response as coming from Piko even without `x-piko-node`. The Go Piko
+ * and TLS ports omit that header.
  */
 const PIKO_ERROR_CODES: ReadonlySet<ServerErrorCode | undefined> = new Set([
   'missing-authorization',

@@ -54,7 +54,7 @@ export async function fetchEndpointStatus(
   )
 }
 
-/** An older node with `share_proxy_port` treats a query as a request for an endpoint. */
+/** The Go Piko has no queries, and treats one as a request for an endpoint or a tunnel. */
 const PROXY_PORT_STATUSES: ReadonlySet<number | undefined> = new Set([400, 401, 502])
 
 async function query<Result>(

@@ -68,9 +68,6 @@ async function toEnrollmentError(
   const { status, message, isFromNode } = error
   const options = { status, serverCode: error.error?.code }
   if (isFromNode) onRefused()
-  if (isFromNode && status === 404) {
-    return new PikoError('unavailable', '404: the node is too old for enrollment', { status })
-  }
   if (isFromNode && response.headers['retry-after'] !== undefined) {
     return new PikoError('unavailable', message, options)
   }

@@ -62,7 +62,7 @@ export class HandshakeHeaders {
       extraTunnelCount === undefined ? (siblings?.() ?? []) : [],
     )
     return {
-      // Older nodes ignore the announcement, and infer make-before-break support from this header.
+      // Keeps make-before-break working even if the node rejects the announcement.
       [CLIENT_HEADER]: 'js',
       ...(wantsNodes !== undefined && { [WANTS_NODES_HEADER]: String(wantsNodes()) }),
       ...(extraTunnelCount !== undefined && { [TUNNEL_COUNT_HEADER]: String(extraTunnelCount) }),

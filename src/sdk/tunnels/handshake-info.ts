@@ -37,11 +37,11 @@ export interface HandshakeInfo {
    * Time until the listener must renew its token on this tunnel. Infinity if no renewal is needed.
    */
   readonly renewInMs: number
-  /** The secret for reporting the tunnel as lost. Undefined for older nodes. */
+  /** The secret for reporting the tunnel as lost. Undefined for the Go Piko. */
   readonly tunnelKey: string | undefined
-  /** The listener's IP address as the node sees it. Empty for older nodes. */
+  /** The listener's IP address as the node sees it. Empty for the Go Piko. */
   readonly clientIp: string
-  /** The granted idle ping interval. Undefined if none was requested, or for older nodes. */
+  /** The granted idle ping interval. Undefined if none was requested, or for the Go Piko. */
   readonly keepAliveMs: number | undefined
 }
 

@@ -16,7 +16,7 @@ export const DEFAULT_TUNNELS = 2
 const NOTICES_MAX = 16
 
 const HOSTS_IGNORED_WARNING =
-  'this node is too old to support custom domains ("hosts"), so it will not route them to ' +
+  'this node does not support custom domains ("hosts"), so it will not route them to ' +
   'the endpoint'
 
 /** Non-urgent dials are jittered over this time, since many listeners may dial at once. */

@@ -34,21 +34,21 @@ export interface NodeReport {
   readonly time: string
   /** Ports that remote hosts can use without authentication, each with advice on securing it. */
   readonly open_ports: readonly { readonly port: string; readonly text: string }[]
-  /** Ports that accept tokens from remote hosts without TLS. Not reported by version 0.2.0. */
-  readonly plain_token_ports?: readonly string[] | undefined
+  /** Ports that accept tokens from remote hosts without TLS. */
+  readonly plain_token_ports: readonly string[]
   /**
    * Private networks, exposed by `piko agent network`, that any client can reach without
-   * authentication. Not reported by version 0.2.0.
+   * authentication. Omitted if the node's workers do not respond.
    */
   readonly open_networks?: readonly string[] | undefined
-  /** Warnings about access rules that allow more than they appear to. Reported since 0.4.0. */
-  readonly rule_warnings?: readonly string[] | undefined
-  /** Ways in which clients can forge identity headers. Not reported by 0.4.0 and earlier. */
-  readonly identity_warnings?: readonly string[] | undefined
-  /** Ways in which clients can choose a virtual host. Not reported by 1.0.0 and earlier. */
-  readonly host_warnings?: readonly string[] | undefined
-  /** The effective `sharing` settings. Not reported by 0.5.0 and earlier. */
-  readonly sharing?: {
+  /** Warnings about access rules that allow more than they appear to. */
+  readonly rule_warnings: readonly string[]
+  /** Ways in which clients can forge identity headers. */
+  readonly identity_warnings: readonly string[]
+  /** Ways in which clients can choose a virtual host. */
+  readonly host_warnings: readonly string[]
+  /** The effective `sharing` settings. */
+  readonly sharing: {
     readonly enabled: boolean
     readonly http_only: boolean
     /** Whether any share is connected to this node. */
@@ -58,10 +58,10 @@ export interface NodeReport {
     /** Why the domain does not isolate shares. */
     readonly warning?: string | undefined
   }
-  /** The node's current problems. Reported since 0.4.0. */
-  readonly problems?: readonly ProblemReport[] | undefined
-  /** The problems in ADVISORY_CODES, which `problems` omits. Not reported by 0.5.0 and earlier. */
-  readonly advisories?: readonly ProblemReport[] | undefined
+  /** The node's current problems. */
+  readonly problems: readonly ProblemReport[]
+  /** The problems in ADVISORY_CODES, which `problems` omits. */
+  readonly advisories: readonly ProblemReport[]
   /** The length of each HMAC key, along with the setting that configures it. */
   readonly hmac_keys: readonly { readonly auth: string; readonly bytes: number }[]
   /**
@@ -73,8 +73,8 @@ export interface NodeReport {
     readonly file?: string | undefined
     readonly expires: string
   }[]
-  /** Whether the node persists the shared records. Not reported by version 0.2.0. */
-  readonly durable?: boolean | undefined
+  /** Whether the node persists the shared records. */
+  readonly durable: boolean
 }
 
 /** A node's view of itself and its peers: its `/status/node` and `/status/cluster/nodes`. */

@@ -33,7 +33,7 @@ import { isShare } from '../ingress/hosts/share-domain.ts'
 export function buildNodeReport(
   settings: PortSettings & ServerConfig,
   { authentication, tls, tenants, table, shareDomain, accessRules, forwarding }: RoutingServices,
-): NodeReport {
+): Omit<NodeReport, 'open_networks' | 'problems' | 'advisories'> {
   return {
     version: VERSION,
     time: new Date().toISOString(),

@@ -211,19 +211,19 @@ test('agents can enroll through the proxy port when upstream.share_proxy_port is
   expect(headers.get('connection')).toBe('close')
 })
 
-test('an enrolling listener keeps retrying when a node of an older release rejects its requests', async () => {
+test('an enrolling listener keeps retrying when a node rejects its new token', async () => {
   const node = await startEnrollingNode()
-  const older = createServer((request, response) => {
-    const [status, error] = request.url.endsWith('enroll')
-      ? [404, 'not found']
-      : [401, 'invalid token']
-    response.writeHead(status, { 'x-piko-node': 'old' }).end(JSON.stringify({ error }))
+  const rejecting = createServer((_, response) => {
+    response.writeHead(401, { 'x-piko-node': 'n2' }).end(JSON.stringify({ error: 'invalid token' }))
   })
-  await once(older.listen(0, '127.0.0.1'), 'listening')
-  onTestFinished(() => void older.close())
-  // The challenge meets the older node first, and then the handshake does.
-  const [old, own] = [{ host: '127.0.0.1', port: older.address().port }, node.addresses.upstream]
-  const turns = [old, own, old]
+  await once(rejecting.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void rejecting.close())
+  // The enrollment reaches the real node, and the first handshake the one that rejects it.
+  const [other, own] = [
+    { host: '127.0.0.1', port: rejecting.address().port },
+    node.addresses.upstream,
+  ]
+  const turns = [own, other]
   const { port } = await startBalancer(() => [turns.shift() ?? own])
   const url = `http://127.0.0.1:${port}`
   await listenOn('pump-1', { url, token: enrollAt(url, 'pump-1', await makeJoinKey(node)) })

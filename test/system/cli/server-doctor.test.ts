@@ -181,15 +181,15 @@ test.each([
   },
 )
 
-test('piko server doctor skips the checks that older nodes do not support', async () => {
+test('piko server doctor skips the checks that the Go Piko does not support', async () => {
   const node = { id: 'n1', status: 'active' }
-  const older = createServer(({ url }, response) => {
+  const goNode = createServer(({ url }, response) => {
     const page = { '/status/cluster/nodes': [node], '/status/cluster/nodes/local': node }[url ?? '']
     response.writeHead(page === undefined ? 404 : 200).end(JSON.stringify(page))
   })
-  await once(older.listen(0, '127.0.0.1'), 'listening')
-  onTestFinished(() => void older.close())
-  const { port } = older.address() as AddressInfo
+  await once(goNode.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void goNode.close())
+  const { port } = goNode.address() as AddressInfo
   const { code, found } = await findings({ addresses: { admin: { port } } })
   expect(found.map(({ status }) => status)).toEqual(Array.from({ length: 14 }, () => 'skipped'))
   expect(code).toBe(0)

@@ -4,7 +4,7 @@ import { flag, list, object, stringEnum } from './schema.ts'
 
 export const accessSummarySchema = object(
   'AccessSummary',
-  'Who can reach an endpoint through this node. Omitted by older nodes.',
+  'Who can reach an endpoint through this node.',
   {
     level: stringEnum(
       'The widest access by any protocol, including TCP ports. `partly-public`: some paths need ' +

@@ -124,7 +124,9 @@ const listEvents = operation({
   response: object('Events', 'A list of events, oldest first.', {
     events: list('The events.', event),
     since: optional(
-      time('The time of the oldest event that the node keeps, of any type. Older nodes omit it.'),
+      time(
+        'The time of the oldest event that the node keeps, of any type. Omitted if it keeps none.',
+      ),
     ),
   }),
   respond: ({ view }: EventFeedContext, { query: { limit, ...search } }) => ({

@@ -122,7 +122,7 @@ const watchRequests = eventOperation({
     recent: optional(
       flag(
         'Whether the first event holds up to 200 sampled requests from the last 15 minutes. ' +
-          'It is sent even if empty. Older nodes keep no sample.',
+          'It is sent even if empty.',
       ),
     ),
   },

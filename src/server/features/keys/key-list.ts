@@ -62,7 +62,7 @@ const keyListSchema = object('Keys', "A page of the cluster's keys.", {
   ),
   next: optional(text('The `cursor` for the next page. Omitted on the last page.')),
   missing_nodes: list(
-    'Nodes whose keys are unknown, because they did not respond or run an older version.',
+    'Nodes whose keys are unknown, because they did not respond.',
     missingNodeSchema,
   ),
 })

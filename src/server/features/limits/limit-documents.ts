@@ -21,17 +21,15 @@ const quotaSchema = (description: string) =>
 
 const nodeLimitsSchema = object('NodeLimits', "A node's rejection counts and quota usage.", {
   node_id: text('The node ID.'),
-  ports: optional(
-    list(
-      'Who can access each port. Omitted by older nodes.',
-      object('', '', {
-        port: stringEnum('The port.', ['proxy', 'upstream', 'admin', 'gossip']),
-        access: text(
-          'Who can access the port, in human-readable form, such as `every host with a token`.',
-        ),
-        open: flag('Whether the port is open to any client that can reach this machine.'),
-      }),
-    ),
+  ports: list(
+    'Who can access each port.',
+    object('', '', {
+      port: stringEnum('The port.', ['proxy', 'upstream', 'admin', 'gossip']),
+      access: text(
+        'Who can access the port, in human-readable form, such as `every host with a token`.',
+      ),
+      open: flag('Whether the port is open to any client that can reach this machine.'),
+    }),
   ),
   exceeded: list(
     'Limits that were exceeded since the node started.',
@@ -71,12 +69,7 @@ const nodeLimitsSchema = object('NodeLimits', "A node's rejection counts and quo
     object('', '', {
       port,
       expires_at: time('When the certificate expires.'),
-      renew_by: optional(
-        time(
-          'When the node starts reporting that the certificate is about to expire. Omitted ' +
-            'by older nodes.',
-        ),
-      ),
+      renew_by: time('When the node starts reporting that the certificate is about to expire.'),
     }),
   ),
   key_sets: list(

@@ -20,7 +20,7 @@ function buildLimitReport({
   quotas,
   tls,
   authentication,
-}: NodeServices): NodeLimitsDocument {
+}: NodeServices): Omit<NodeLimitsDocument, 'ports'> {
   return {
     node_id: nodeId,
     exceeded: limits.totals(),
@@ -174,7 +174,7 @@ export const limits = defineFeature({
     handlers: [
       createCallHandler(LIMITS_CALL, () => ({
         ...buildLimitReport(node),
-        ports: primary?.portAccess(),
+        ports: primary?.portAccess() ?? [],
       })),
       createCallHandler(UNBAN_CALL, (address) => (node.limits.unban(address) ? [node.nodeId] : [])),
     ],

@@ -83,7 +83,7 @@ const clusterSummarySchema = object('Cluster', 'Summary statistics for the clust
     'The total number of in-flight client requests and connections, across all nodes that ' +
       'responded.',
   ),
-  may_write: optional(flag('Whether the caller has write access. Omitted by older nodes.')),
+  may_write: flag('Whether the caller has write access.'),
 })
 
 export type NodeReport = InferValue<typeof nodeReportSchema>
@@ -92,7 +92,7 @@ export type ClusterDocument = InferValue<typeof clusterSummarySchema>
 
 /** Provides the cluster data for the admin API. */
 export interface ClusterInfoProvider {
-  summary(): Promise<ClusterDocument>
+  summary(): Promise<Omit<ClusterDocument, 'may_write'>>
   /** Returns all known nodes, starting with the local node. */
   nodes(): Promise<readonly NodeDocument[]>
   /** Returns a node, or undefined if the ID is unknown. The ID `local` means the local node. */

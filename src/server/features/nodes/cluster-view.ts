@@ -44,7 +44,7 @@ class ClusterView implements ClusterInfoProvider {
     return node && this.buildNodeDocument(node)
   }
 
-  async summary(): Promise<ClusterDocument> {
+  async summary(): Promise<Omit<ClusterDocument, 'may_write'>> {
     const { table } = this.services
     const nodes = await this.nodes()
     const activeNodes = nodes.filter(({ status }) => status === 'active')

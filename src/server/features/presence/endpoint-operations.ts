@@ -31,11 +31,7 @@ const endpointProperties = {
   tunnels: integer('The number of tunnels across all active nodes.'),
   nodes: list('The active nodes that have a tunnel for the endpoint.', text('')),
   labels: optional(
-    list(
-      "The labels of the endpoint's agents, such as `region=eu` (at most 32). Omitted by " +
-        'older nodes.',
-      text(''),
-    ),
+    list("The labels of the endpoint's agents, such as `region=eu` (at most 32).", text('')),
   ),
   access: optional(accessSummarySchema),
   network: optional(networkSchema),
@@ -66,14 +62,11 @@ const endpointsSchema = object('Endpoints', "A page of the cluster's endpoints."
 
 const endpointDetailSchema = object('EndpointDetail', 'An endpoint with its tunnels.', {
   ...endpointProperties,
-  urls: optional(
-    list(
-      "The endpoint's public URLs (at most 100), from `proxy.public_url`, tenant domains, " +
-        '`proxy.hosts` and claimed hosts. A host may be a wildcard. The scheme and port are ' +
-        'those of `proxy.public_url`, or the proxy port. Empty for a TCP endpoint. Omitted by ' +
-        'older nodes.',
-      text(''),
-    ),
+  urls: list(
+    "The endpoint's public URLs (at most 100), from `proxy.public_url`, tenant domains, " +
+      '`proxy.hosts` and claimed hosts. A host may be a wildcard. The scheme and port are ' +
+      'those of `proxy.public_url`, or the proxy port. Empty for a TCP endpoint.',
+    text(''),
   ),
   connected: list("The endpoint's tunnels.", tunnel),
   missing_nodes: list('Nodes that did not respond. Their tunnels are missing.', missingNodeSchema),

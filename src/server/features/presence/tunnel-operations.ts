@@ -45,8 +45,7 @@ export const networkSchema = object(
     allow: optional(
       list(
         'The targets that the agents allow connections to. Only returned when a single ' +
-          'endpoint is requested. Omitted if an agent hides its allowlist, does not respond, ' +
-          'or runs an older version.',
+          'endpoint is requested. Omitted if an agent hides its allowlist or does not respond.',
         text(''),
       ),
     ),
@@ -91,10 +90,7 @@ export const tunnel = object('Tunnel', 'A connection from a listener to a node.'
   token_id: optional(text("The `jti` claim of the tunnel's token.")),
   token_issuer: optional(text('The entry of `auth.issuers` that admitted the token, if any.')),
   token_key_fingerprint: optional(
-    text(
-      'The fingerprint of the key that verified the token. Omitted if the tunnel has no token, ' +
-        'or if its node runs an older version.',
-    ),
+    text('The fingerprint of the key that verified the token. Omitted if the tunnel has no token.'),
   ),
   token_expires_at: optional(
     time(

@@ -28,7 +28,7 @@ const problemListSchema = object('Problems', "The cluster's current problems.", 
     problemSchema,
   ),
   missing_nodes: list(
-    'Nodes whose problems are unknown, because they did not respond or run an older version.',
+    'Nodes whose problems are unknown, because they did not respond.',
     missingNodeSchema,
   ),
 })

@@ -21,17 +21,14 @@ export const WINDOW_MINUTES_MAX = 15
 
 const outcomeSchema = stringEnum('How the request ended.', REQUEST_OUTCOMES)
 
-const outcomesSchema = optional(
-  dictionary(
-    'The number of completed requests and opened connections, by outcome: ' +
-      `\`${REQUEST_OUTCOMES.join('`, `')}\`. Zeros are omitted.`,
-    integer(''),
-  ),
+const outcomesSchema = dictionary(
+  'The number of completed requests and opened connections, by outcome: ' +
+    `\`${REQUEST_OUTCOMES.join('`, `')}\`. Zeros are omitted.`,
+  integer(''),
 )
 
 const statusesSchema = dictionary(
-  'The number of complete responses from services, by status class such as `5xx`. Not ' +
-    'counted by older nodes.',
+  'The number of complete responses from services, by status class such as `5xx`.',
   integer(''),
 )
 
@@ -100,12 +97,10 @@ const reasonSchema = object('OutcomeReason', 'Requests that did not succeed for 
 const trafficSchema = object('Traffic', 'The traffic in the requested window, on all nodes.', {
   points: list('One data point per 10-second interval, oldest first, with no gaps.', pointSchema),
   outcomes: outcomesSchema,
-  reasons: optional(
-    list(
-      'Why requests did not succeed, most frequent first. Each outcome has up to 10 reasons, ' +
-        'and the rest of its requests appear as `other reasons`.',
-      reasonSchema,
-    ),
+  reasons: list(
+    'Why requests did not succeed, most frequent first. Each outcome has up to 10 reasons, ' +
+      'and the rest of its requests appear as `other reasons`.',
+    reasonSchema,
   ),
   health: optional(healthSchema),
   errors: dictionary(
@@ -122,15 +117,13 @@ const trafficSchema = object('Traffic', 'The traffic in the requested window, on
   history_since: optional(
     time('When the oldest running node started, if in the window. Earlier traffic is unknown.'),
   ),
-  missing_history: optional(
-    list(
-      'Nodes that stopped, restarted or became unreachable during the window, oldest first. ' +
-        'Their earlier traffic is not counted. Older nodes omit this list.',
-      object('MissingHistory', 'A node whose earlier traffic is missing.', {
-        node_id: text('The node ID.'),
-        until: time('When the other nodes noticed that the node was gone.'),
-      }),
-    ),
+  missing_history: list(
+    'Nodes that stopped, restarted or became unreachable during the window, oldest first. ' +
+      'Their earlier traffic is not counted.',
+    object('MissingHistory', 'A node whose earlier traffic is missing.', {
+      node_id: text('The node ID.'),
+      until: time('When the other nodes noticed that the node was gone.'),
+    }),
   ),
   missing_nodes: list('Nodes that did not respond. Their traffic is missing.', missingNodeSchema),
 })
@@ -149,13 +142,9 @@ const endpointTrafficSchema = object(
         statuses: statusesSchema,
       }),
     ),
-    health: optional(
-      list(
-        'Up to 1,000 endpoints with recent requests. Failing endpoints come first. ' +
-          'Older nodes omit this list, and ' +
-          'requests that clients send to them are not counted.',
-        healthSchema,
-      ),
+    health: list(
+      'Up to 1,000 endpoints with recent requests. Failing endpoints come first.',
+      healthSchema,
     ),
     missing_nodes: list('Nodes that did not respond. Their traffic is missing.', missingNodeSchema),
   },

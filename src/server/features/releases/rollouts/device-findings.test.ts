@@ -42,10 +42,8 @@ test.each([
   ['one failed check, not selected', { ...CHECK, version: '1.0.0', bucket: 10 }, /^$/],
 ])('inspectDevices: %s', (_, device, expected) => expect(inspect(device)).toMatch(expected))
 
-test('inspectDevices: a hash that nobody can know or report is no finding', () => {
+test('inspectDevices: a hash that nobody can know is no finding', () => {
   expect(inspect({ build: OTHER }, { hasAllHashes: false })).toBe('unknown')
-  const device = { version: '0.6.0', build: undefined, offlineForMs: 0 }
-  expect(inspect(device, {}, { ...ROLLOUT, version: '0.6.0' })).toBe('unknown')
 })
 
 test.each([

@@ -1,6 +1,5 @@
 import { isSelected, type UpdateStatus } from '#core/protocol/updates.ts'
 import { allowsReturnTo } from '#io/release/rollback-statement.ts'
-import { isNewerVersion } from '#io/release/version-order.ts'
 import { DAY_MS } from '#std/duration.ts'
 import type { ReportedDevice, UpdateCohort } from '../../update-reports.ts'
 import { isExpired, type Rollout } from '../update-records.ts'
@@ -11,7 +10,6 @@ import type { VersionBuilds } from './version-builds.ts'
 const RECENT_MS = DAY_MS
 /** One failed check matters only on a device that is waiting for an update or a rollback. */
 const FAILED_CHECKS_MIN = 2
-const LAST_VERSION_WITHOUT_HASH = '0.6.0'
 
 /** Why a device needs attention, most urgent first. A device gets the first that applies. */
 export const FINDING_REASONS = ['cannot-return', 'silent', 'other-build', 'check-failing'] as const
@@ -56,14 +54,11 @@ export function inspectDevices(
     const builds = getBuilds(version)
     const isTarget = version === rollout.version
     const isOutdated = needsUpdate(cohort, rollout) && !getBuilds(rollout.version).isTakenBack
-    const canReportHash = isNewerVersion(version, LAST_VERSION_WITHOUT_HASH)
     for (const device of cohort.devices) {
       const { update } = device
       // During a trial, the status still describes the program that is being replaced.
       const hash = update.build?.version === version ? update.build.sha256 : undefined
-      const isUnproven =
-        update.on_probation === true ||
-        (update.build === undefined ? canReportHash : hash === undefined)
+      const isUnproven = update.on_probation === true || hash === undefined
       // Unless a fixed build has been published, every program of the version counts as bad.
       const mustReturn = builds.isTakenBack || isNamedByRollback(hash, builds)
       const isUnconfirmed = isTarget && !mustReturn && !builds.hashes.has(hash ?? '')
