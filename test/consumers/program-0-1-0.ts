@@ -10,7 +10,7 @@ import type {
 } from '../../src/sdk/index.ts'
 
 const { PIKO_URL = '', PROXY_URL = '' } = process.env
-const options: ListenOptions = { url: PIKO_URL, connections: 1, backoff: { minMs: 50 } }
+const options: ListenOptions = { url: PIKO_URL, tunnels: 1, backoff: { minMs: 50 } }
 
 // Addresses are read as strings.
 function hostOf({ url = 'http://localhost:8001', proxyUrl }: ConnectOptions): string {

@@ -31,7 +31,6 @@ export interface ApiInvocation<Flags extends Section = Section> {
 interface CommandSpec<Flags extends Section> {
   /** `<noun> <verb>`. */
   readonly name: string
-  readonly aliases?: readonly string[]
   readonly arguments?: string
   /** What the command does, for errors. Needed if the argument may contain a secret. */
   readonly action?: string
@@ -171,10 +170,9 @@ function describeAction({ name, action, summary }: CommandSpec<Section>, id: str
 export function customCommand<Item, Flags extends Section>(
   spec: CustomSpec<Item, Flags>,
 ): ApiCommand {
-  const { name, aliases = [], summary, description = '', examples = [''], routes } = spec
+  const { name, summary, description = '', examples = [''], routes } = spec
   const command = defineCommand({
     words: name.split(' '),
-    aliases: aliases.map((alias) => alias.split(' ')),
     arguments: spec.arguments ?? '',
     summary,
     description: `${summary}. ${description}`.trimEnd(),

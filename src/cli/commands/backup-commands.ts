@@ -51,7 +51,6 @@ const passphraseFile = path({
 
 const exportCommand = customCommand({
   name: 'backup create',
-  aliases: ['cluster export'],
   arguments: '<file>',
   summary: 'Back up rules, devices, tenants and other run-time state',
   description:
@@ -83,7 +82,6 @@ const exportCommand = customCommand({
 
 const importCommand = customCommand({
   name: 'backup restore',
-  aliases: ['cluster import'],
   arguments: '<file>',
   summary: 'Restore a backup of the shared records',
   description:

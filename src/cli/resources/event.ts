@@ -33,7 +33,7 @@ export const EVENTS: Collection<PikoEvent> = {
 const STREAM_WIDTHS = [24, 19, 20, 8, 8]
 
 const eventFlags = section({
-  watch: flag({ aliases: ['follow'], help: 'Keep streaming new events as they happen.' }),
+  watch: flag({ help: 'Keep streaming new events as they happen.' }),
   last: integer({
     default: 20,
     min: 0,

@@ -25,9 +25,7 @@ export function getMemoryLimit(
   cgroup = readMemoryCgroup(),
   workerCount = getWorkerCount(),
 ): number {
-  // A primary of 1.1.0 passes the part itself, and no count.
-  const sharedBytes =
-    Number(process.env['PIKO_WORKER_MEMORY']) || getContainerLimit(cgroup) || totalmem()
+  const sharedBytes = getContainerLimit(cgroup) || totalmem()
   return workerCount === 0 ? sharedBytes : Math.floor(sharedBytes / (workerCount + PRIMARY_WEIGHT))
 }
 

@@ -99,8 +99,6 @@ export interface ListenOptions extends ConnectOptions {
    * when a node fails. Capped at the number of nodes in the cluster. Default: 2.
    */
   readonly tunnels?: number | undefined
-  /** @deprecated Use `tunnels`, which has the same effect. */
-  readonly connections?: number | undefined
   /**
    * How long existing connections stay open when their node becomes unresponsive, in milliseconds.
    * The listener reconnects meanwhile. 0 aborts them immediately. Default: 2 minutes. Maximum: 15

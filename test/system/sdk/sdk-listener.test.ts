@@ -237,8 +237,6 @@ test.each([
   [ENDPOINT, { proxyUrl: 'x' }, 'proxyUrl: must be an http or https URL'],
   [ENDPOINT, { connectTimeoutMs: 0 }, 'connectTimeoutMs: must be greater than 0'],
   [ENDPOINT, { tunnels: 0 }, 'tunnels: must be an integer of at least 1'],
-  [ENDPOINT, { connections: 0 }, 'connections: must be an integer of at least 1'],
-  [ENDPOINT, { tunnels: 2, connections: 3 }, '"connections" is an alias for "tunnels"'],
   [ENDPOINT, { tls: { cert: 'x' } }, 'tls: invalid TLS settings'],
   [ENDPOINT, { backoff: { minMs: 99_999 } }, 'backoff: minMs must be greater than 0'],
 ])('listen(%j, %j) is rejected: %s', async (endpoint, options, message) => {
