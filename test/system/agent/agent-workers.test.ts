@@ -3,7 +3,7 @@ import type { AgentDocument } from '#agent/agent-document.ts'
 import { startHeldService } from '../../support/http/held-service.ts'
 import { openRequest, responseTo, send } from '../../support/http/http-client.ts'
 import { ENDPOINT, startServer } from '../../support/piko/piko.ts'
-import { isAlive, RunningProgram } from '../../support/piko/running-program.ts'
+import { BUNDLE, isAlive, RunningProgram } from '../../support/piko/running-program.ts'
 import { eventually } from '../../support/runner/eventually.ts'
 
 /** An agent with two processes, from outside: as one agent. */
@@ -15,7 +15,7 @@ test("agent workers: requests are spread across processes, and the metrics and t
   const node = await startServer()
   const { proxy, upstream } = node.addresses
   const agent = new RunningProgram([
-    'dist/main.js',
+    BUNDLE,
     'agent',
     'http',
     ENDPOINT,
