@@ -141,6 +141,25 @@ export function getReportedStatus({ status, isLeaving }: ClusterNode): NodeStatu
   return status === 'unreachable' && isLeaving ? 'left' : status
 }
 
+/** The feature that arrived in 1.2.0, the oldest release that is accepted as a peer. */
+export const BASELINE_FEATURE = 'later-tenant-cutoffs'
+
+/**
+ * Whether a node has announced itself as a supported release. Until its gossip arrives, any peer
+ * has no features, and must not be called or counted.
+ */
+export function hasAnnounced({ features }: Pick<ClusterNode, 'features'>): boolean {
+  return features.has(BASELINE_FEATURE)
+}
+
+/**
+ * Whether a node runs a release before 1.2.0. Every release publishes its features before its proxy
+ * address, so a peer that is still starting is never misjudged.
+ */
+export function isOutdated(node: ClusterNode): boolean {
+  return node.proxyAddress !== '' && !hasAnnounced(node)
+}
+
 const KIND_BY_KEY = {
   [PROXY_ADDRESS_KEY]: 'proxy-address',
   [ADMIN_ADDRESS_KEY]: 'admin-address',

@@ -8,6 +8,7 @@ export const PROBLEM_CODES = {
     'gossip port.',
   'secret-mismatch': 'The node is not ready, because its peers reject its `cluster.secret`.',
   'secret-split': 'The node is serving, but a peer in `cluster.join` has another `cluster.secret`.',
+  'node-too-old': 'A peer runs a version older than 1.2.0, and is excluded from the cluster.',
   'invalid-rule': 'A stored access rule is invalid and denies all requests.',
   'rule-unreachable':
     'An access rule can never match, and what applies instead is more permissive.',

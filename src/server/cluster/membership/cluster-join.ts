@@ -30,7 +30,7 @@ const UNRESOLVED_REMEDY =
   'check the hostnames in cluster.join; on Kubernetes, set publishNotReadyAddresses: true on ' +
   'the headless Service'
 
-/** Thrown if no join address responded, or if another node holds this node's ID. */
+/** Thrown if no join address responded, another node holds this node's ID, or a peer is too old. */
 export class JoinError extends CodedError<'join'> {
   override readonly name = 'JoinError'
 }
@@ -45,6 +45,8 @@ interface ClusterJoinOptions {
   readonly syncFrom: (address: string) => Promise<SyncResult>
   /** Returns an error message while another live node holds this node's ID. */
   readonly getIdConflict: () => string | undefined
+  /** Returns an error message while a peer is refused, because its release is too old. */
+  readonly findRefusal: () => string | undefined
   readonly timers: Timers
   readonly logger: Logger
 }
@@ -130,6 +132,7 @@ export class ClusterJoin {
   /**
    * Resolves when the node may serve. With `abortIfJoinFails`, rejects with a JoinError at the join
    * timeout if another node still holds this node's ID or if a required peer was not found.
+   * Always rejects if an outdated peer is running and no supported peer is serving.
    */
   async wait(): Promise<void> {
     this.state = 'waiting'
@@ -229,7 +232,7 @@ export class ClusterJoin {
       this.evaluate()
     }
     this.options.timers.after(
-      result === 'silent' || result.startsWith('secret-')
+      result === 'silent' || result === 'outdated' || result.startsWith('secret-')
         ? NO_RESPONSE_RETRY_MS
         : PENDING_SYNC_RETRY_DELAY_MS,
       retry,
@@ -251,6 +254,10 @@ export class ClusterJoin {
         : this.checkAfter(ID_CONFLICT_CHECK_INTERVAL_MS)
     }
     const verdict = this.readiness.decide(nowMs)
+    // A stale machine must not keep the nodes of a running cluster from restarting.
+    const refusal = verdict.kind === 'synced' ? undefined : this.options.findRefusal()
+    if (refusal !== undefined && (verdict.kind !== 'wait' || this.readiness.hasOnlyOutdatedPeers))
+      return this.finish(new JoinError('join', `cluster: ${refusal}`))
     if (verdict.kind === 'wait') return this.waitUntil(verdict.untilMs, nowMs)
     if (verdict.kind === 'fail') return this.finish(this.createTimeoutError())
     this.logStart(verdict.kind, nowMs)

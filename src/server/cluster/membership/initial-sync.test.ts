@@ -45,6 +45,7 @@ class Scene {
     return new InitialSync({
       cluster: this.cluster,
       table: this.table,
+      isOutdated: () => false,
       probe: async () => ({ sender: this.sender, nodes: [this.sender, ...this.others] }),
       catchUp: async () => this.catchUp(),
       sleep: async () => {},

@@ -12,6 +12,8 @@ const SYNC_POLLS_MAX = 200
 interface InitialSyncOptions {
   readonly cluster: ClusterState
   readonly table: Pick<ClusterTable, 'node' | 'localNode'>
+  /** Whether a peer is refused, because its release is too old. */
+  readonly isOutdated: (nodeId: string) => boolean
   /** Probes an address for the node's identity and the nodes that it knows. Never rejects. */
   readonly probe: (address: string) => Promise<ProbeResponse | ProbeFailure>
   /** Pulls and merges a node's records. Undefined if records are not replicated. */
@@ -48,7 +50,7 @@ export class InitialSync {
 
   /** Attempts to sync from one address. Never rejects: failures are returned as results. */
   async syncFrom(address: string): Promise<SyncResult> {
-    const { cluster, table, probe, catchUp } = this.options
+    const { cluster, table, isOutdated, probe, catchUp } = this.options
     const firstProbe = await probe(address)
     if (typeof firstProbe === 'string') return firstProbe
     const { id, generation } = firstProbe.sender
@@ -59,12 +61,12 @@ export class InitialSync {
     // disk cannot be fetched over RPC yet.
     if (generation === 0) return catchUp === undefined ? 'merged' : 'pending'
     const node = (await this.awaitGossip(firstProbe)) ? table.node(id) : undefined
+    if (isOutdated(id)) return 'outdated'
     if (node === undefined) return 'pending'
     const result =
       node.proxyAddress === '' || this.mayHaveSyncedFromThisNode(generation) ? 'merged' : 'serving'
     if (catchUp === undefined) return result
-    // A 0.1.0 node does not replicate records, so syncing from it does not count as a complete
-    // sync.
+    // A peer that has published no digest has no records to offer, so the sync is not complete.
     if (node.records === '') return 'merged'
     try {
       await this.pullQueue.run(async () => catchUp(id))

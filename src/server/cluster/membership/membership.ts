@@ -25,6 +25,7 @@ import {
 import { InitialSync } from './initial-sync.ts'
 import type { GossipAddresses } from './local-addresses.ts'
 import { NodeProber } from './node-prober.ts'
+import { OutdatedPeers } from './outdated-peers.ts'
 import type { ClusterConfig } from './settings.ts'
 import { SplitDetector } from './split-detector.ts'
 import { SyncCounters, runSync } from './sync-stream.ts'
@@ -98,9 +99,9 @@ interface RunningComponents {
  */
 export class Membership implements GossipContext {
   readonly syncs = new SyncCounters()
+  readonly outdatedPeers: OutdatedPeers
   private readonly options: MembershipOptions
   private readonly idConflicts: IdConflicts
-  private readonly events: MembershipEvents
   private readonly prober: NodeProber
   private readonly isolationDetector = new IsolationDetector()
   private readonly splitDetector: SplitDetector
@@ -112,7 +113,14 @@ export class Membership implements GossipContext {
   constructor(options: MembershipOptions) {
     this.options = options
     this.idConflicts = new IdConflicts(options.nodeId, options.logger)
-    this.events = new MembershipEvents(options)
+    const events = new MembershipEvents(options)
+    this.outdatedPeers = new OutdatedPeers({
+      ...options,
+      apply: (event) => {
+        events.apply(event, performance.now())
+        options.changed?.(event)
+      },
+    })
     const hasSecret = options.config.secret.isSet
     this.prober = new NodeProber({ port: options.port, hasSecret, counters: this.syncs })
     this.splitDetector = new SplitDetector({
@@ -161,6 +169,7 @@ export class Membership implements GossipContext {
     const { splitAddresses } = this.splitDetector
     return [
       ...(this.components?.join.getProblems() ?? []),
+      ...this.outdatedPeers.getProblems(),
       ...(splitAddresses.length > 0 ? [describeSplit(splitAddresses)] : []),
       ...(this.isUnsynced ? [UNSYNCED_PROBLEM] : []),
       ...(this.isIsolated ? [ISOLATED_PROBLEM] : []),
@@ -190,6 +199,7 @@ export class Membership implements GossipContext {
         const holderAddress = gossiper.idHolder
         return holderAddress === undefined ? undefined : this.idConflicts.describe(holderAddress)
       },
+      findRefusal: () => this.outdatedPeers.findRefusal(),
       timers: SYSTEM_TIMERS,
       logger,
     })
@@ -320,8 +330,7 @@ export class Membership implements GossipContext {
         })
         return this.components?.join.recordLoopback(event.address)
       default:
-        this.events.apply(event, performance.now())
-        this.options.changed?.(event)
+        this.outdatedPeers.filter(event)
         if (event.type === 'joined') this.components?.join.recordPeer(event.address)
     }
   }
@@ -357,6 +366,7 @@ export class Membership implements GossipContext {
     return new InitialSync({
       cluster,
       table,
+      isOutdated: (nodeId) => this.outdatedPeers.getRefusal(nodeId) !== undefined,
       probe: async (address) => this.prober.probeAndDiagnose(address),
       catchUp:
         catchUp &&

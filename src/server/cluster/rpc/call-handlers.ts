@@ -49,6 +49,8 @@ export class CallHandlers {
   private readonly handlers = new Map<string, CallHandler>()
   /** The number of inbound RPCs that have not been answered yet. */
   inFlight = 0
+  /** Returns why a node's RPCs are refused. Set in the primary process, which answers all RPCs. */
+  getRefusal: (nodeId: string) => string | undefined = () => undefined
 
   constructor(options: CallHandlersOptions) {
     this.options = options
@@ -117,6 +119,8 @@ export class CallHandlers {
     { name, callerId }: CallPreamble,
     body: unknown,
   ): Promise<CallResponse> => {
+    const refusal = this.getRefusal(callerId)
+    if (refusal !== undefined) return toFailure(refusal)
     if (this.handlers.get(name)?.needsSecret === true && !this.options.isAuthenticated) {
       return toFailure(SECRET_NEEDED_MESSAGE)
     }

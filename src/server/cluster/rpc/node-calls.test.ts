@@ -71,7 +71,12 @@ async function startMember(nodeId: string, { isAuthenticated = true } = {}): Pro
   return { calls, table, sessions, address: `127.0.0.1:${port}`, sockets }
 }
 
-function introduce({ table }: Member, id: string, address: string, features = 'node-calls'): void {
+function introduce(
+  { table }: Member,
+  id: string,
+  address: string,
+  features = 'later-tenant-cutoffs',
+): void {
   table.addNode(id, address, 0)
   table.upsertKey(id, FEATURES_KEY, features, 0)
 }
@@ -220,7 +225,7 @@ test('NodeCalls: gather calls all nodes and reports each result or error separat
       ['gone', expect.objectContaining({ code: 'lost' })],
     ]),
     missing: [
-      { id: 'old', error: 'node old runs a release that takes no calls' },
+      { id: 'old', error: 'node old has not announced itself yet' },
       { id: 'gone', error: expect.stringContaining('node gone') as string },
     ],
   })

@@ -1,5 +1,5 @@
 import type { ClusterTable } from '#core/routing-table/cluster-table.ts'
-import type { ClusterNode } from '#core/routing-table/node.ts'
+import { type ClusterNode, hasAnnounced } from '#core/routing-table/node.ts'
 import { CodedError, describeError } from '#std/errors.ts'
 import type { ReceiveBudget } from '#std/receive-budget.ts'
 import { YamuxError } from '#core/yamux/errors.ts'
@@ -15,7 +15,7 @@ const TIMEOUT_MS = 2_000
  * Why an RPC failed:
  *
  * - unknown-node: no node has this ID, or it is unreachable.
- * - unsupported: the node runs a release without RPC support.
+ * - unsupported: the node has not announced itself as a supported release.
  * - too-large: the body exceeds the size limit and was not sent.
  * - lost: the connection could not be opened, or broke before the response arrived.
  * - timeout: no response arrived in time.
@@ -57,7 +57,7 @@ export interface NodeCallsOptions {
  *     caller ── preamble (name, caller ID), JSON, FIN ────────────▶ handler
  *     caller ◀───────── {"result": …} or {"error": …, "message": …}, FIN ──┘
  *
- * Since 0.4.0 a response also includes the responder's ID in `node`. Gossip still lists a crashed
+ * A response also includes the responder's ID in `node`. Gossip still lists a crashed
  * node for a few seconds, so a replacement at the same address could answer for both nodes.
  * Checking the ID prevents the replacement from being counted twice, for example towards a quorum.
  */
@@ -84,8 +84,8 @@ export class NodeCalls implements Calls {
     if (node?.status !== 'reachable') {
       throw new NodeCallError('unknown-node', `node ${nodeId} is not in reach`)
     }
-    if (!node.features.has('node-calls')) {
-      throw new NodeCallError('unsupported', `node ${nodeId} runs a release that takes no calls`)
+    if (!hasAnnounced(node)) {
+      throw new NodeCallError('unsupported', `node ${nodeId} has not announced itself yet`)
     }
     const json = Buffer.from(JSON.stringify(body))
     if (json.length > CALL_BYTES_MAX) {

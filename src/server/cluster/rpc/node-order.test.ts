@@ -7,7 +7,7 @@ import { NodeOrder } from './node-order.ts'
 function cluster() {
   const table = new ClusterTable('n2', { random: Math.random, getInFlightCount: () => 0 })
   for (const id of ['n4', 'n3', 'n1']) table.addNode(id, `${id}:1`, 0)
-  for (const { id } of table.nodes()) table.upsertKey(id, FEATURES_KEY, 'node-calls', 0)
+  for (const { id } of table.nodes()) table.upsertKey(id, FEATURES_KEY, 'later-tenant-cutoffs', 0)
   const order = new NodeOrder({
     nodeId: 'n2',
     nodes: () => table.nodes(),
@@ -23,7 +23,7 @@ test('NodeOrder: ranks the oldest node first', () => {
   expect([order.rank, ids()]).toEqual([0, ['n3', 'n4']])
 })
 
-test('NodeOrder: ranks a stopping node last and excludes nodes without RPC support', () => {
+test('NodeOrder: ranks a stopping node last and excludes nodes that have not announced themselves', () => {
   const { order, ids, table } = cluster()
   table.upsertKey('n1', DRAINING_KEY, 'true', 0)
   expect([order.rank, ids()]).toEqual([0, ['n3', 'n4', 'n1']])

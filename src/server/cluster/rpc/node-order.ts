@@ -1,5 +1,5 @@
 import type { NodeFeature } from '#core/protocol/features.ts'
-import type { ClusterNode } from '#core/routing-table/node.ts'
+import { BASELINE_FEATURE, type ClusterNode, hasAnnounced } from '#core/routing-table/node.ts'
 
 export interface NodeOrderDependencies {
   readonly nodeId: string
@@ -35,9 +35,14 @@ export class NodeOrder {
     return peers.toSorted((a, b) => (this.isBefore(a, b) ? -1 : 1)).map(({ id }) => id)
   }
 
+  /** The ID of the node with rank 0. */
+  get coordinatorId(): string {
+    return this.findOldestWithFeature(BASELINE_FEATURE)
+  }
+
   /**
    * Returns the ID of the highest-ranked (oldest) node among the local node and the peers that
-   * support `feature`.
+   * support `feature`. Use it for a duty that the previous release does not have.
    */
   findOldestWithFeature(feature: NodeFeature): string {
     const { nodeId, nodes } = this.dependencies
@@ -61,8 +66,8 @@ export class NodeOrder {
 
   private filterPeers(nodes: readonly ClusterNode[]): readonly ClusterNode[] {
     return nodes.filter(
-      ({ id, status, features }) =>
-        id !== this.dependencies.nodeId && status === 'reachable' && features.has('node-calls'),
+      (node) =>
+        node.id !== this.dependencies.nodeId && node.status === 'reachable' && hasAnnounced(node),
     )
   }
 

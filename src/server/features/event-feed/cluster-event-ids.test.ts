@@ -33,7 +33,7 @@ async function startNode(nodeId: 'n1' | 'n2', clusterStartMs = 1_000) {
   await events.start([])
   const addPeer = (id: string) => {
     table.addNode(id, `${id}:8003`, 0)
-    table.upsertKey(id, FEATURES_KEY, 'node-calls', 0)
+    table.upsertKey(id, FEATURES_KEY, 'later-tenant-cutoffs', 0)
     table.upsertKey(id, PROXY_ADDRESS_KEY, `${id}:8000`, 0)
   }
   addPeer(nodeId === 'n1' ? 'n2' : 'n1')

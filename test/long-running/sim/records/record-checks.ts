@@ -1,3 +1,4 @@
+import { hasAnnounced } from '#core/routing-table/node.ts'
 import type { RecordKind } from '#server/state/records/record-kind.ts'
 import { serializeCanonical, type SharedRecord } from '#server/state/records/store/record.ts'
 import { randomBelow } from '#std/prng.ts'
@@ -123,7 +124,7 @@ export class RecordChecks {
     return this.sim.members.filter((other) => {
       const known = node.process.table.node(other.id)
       if (other === node || known === undefined || known.status === 'left') return false
-      const takes = known.status === 'reachable' && known.features.has('takes-records')
+      const takes = known.status === 'reachable' && hasAnnounced(known)
       return !inReach || (takes && this.sim.areConnected(node, other))
     })
   }

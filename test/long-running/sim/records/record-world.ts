@@ -1,3 +1,4 @@
+import { hasAnnounced } from '#core/routing-table/node.ts'
 import { parseProbeResponse, buildProbeRequest, type ProbeResponse } from '#core/gossip/probe.ts'
 import { NodeCallError } from '#server/cluster/rpc/node-calls.ts'
 import { describeError } from '#std/errors.ts'
@@ -144,7 +145,7 @@ export class RecordWorld {
   ): Promise<never> {
     const known = from.process.table.node(to)
     if (known?.status !== 'reachable') throw new NodeCallError('unknown-node', 'not in reach')
-    if (!known.features.has('node-calls')) throw new NodeCallError('unsupported', 'takes no calls')
+    if (!hasAnnounced(known)) throw new NodeCallError('unsupported', 'takes no calls')
     if (this.failingCalls.has(name)) throw new NodeCallError('lost', 'connection reset')
     this.callCounts.set(name, (this.callCounts.get(name) ?? 0) + 1)
     const sent = JSON.stringify(body)

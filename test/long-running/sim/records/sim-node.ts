@@ -112,7 +112,7 @@ export class SimNode {
       isShared: true,
       isJoinConfigured: true,
       storage: disk?.storage(pause),
-      coordinator: () => nodeOrder.findOldestWithFeature('takes-records'),
+      coordinator: () => nodeOrder.coordinatorId,
       timers: sim.skippingTimers(timers, () => this.isOver),
       logger,
     })
@@ -234,6 +234,7 @@ export class SimNode {
     const visits = new InitialSync({
       cluster: gossiper.cluster,
       table,
+      isOutdated: () => false,
       probe: async (address) => sim.survey(this, address),
       catchUp: async (nodeId) => (join.isSyncing ? this.catchUp(nodeId) : undefined),
       sleep: async (delayMs) => timers.wait(delayMs),
@@ -249,6 +250,7 @@ export class SimNode {
       addresses: { boundAddress: place, advertised: place },
       contactPeers: (found, nowMs) => gossiper.contact(found, nowMs),
       syncFrom: async (address) => visits.syncFrom(address),
+      findRefusal: () => undefined,
       getIdConflict: () => gossiper.idHolder && 'the id is taken',
       timers,
       logger,
