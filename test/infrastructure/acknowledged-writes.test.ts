@@ -1,7 +1,6 @@
 import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { AGENT_RECORD, isRemoved } from '#server/features/agents/agent-record.ts'
 import { formatRecordId } from '#server/state/records/store/record.ts'
 import { formatHostPort } from '#std/host-port.ts'
 import { VERSION } from '#std/version.ts'
@@ -45,13 +44,6 @@ const VARIATIONS = repetitions(12)
 const TRIES_MAX = 3_000
 
 const storeOf = (node) => node.server.components.records
-
-function awaitsRemovalBackfill(node) {
-  const store = storeOf(node)
-  return store
-    .list(AGENT_RECORD)
-    .some(({ key, value }) => value.state !== 'removed' && isRemoved(store, key, value))
-}
 
 /** Sends generated requests to a node, and notes the records that each 2xx has changed. */
 class Writer {
@@ -156,8 +148,6 @@ describe.each(['state_dir', 'PostgreSQL'])('acknowledged writes with %s', (store
     )
     for (let left = VARIATIONS; left > 0; left--) await writer.writeOddly([...WRITES, ...imports])
 
-    // An import can approve a removed agent, which the nodes then correct in the background.
-    await expect.poll(() => [node, peer].some(awaitsRemovalBackfill)).toBe(false)
     const written = writer.heldBy(node)
     const expectAllAt = (other) => {
       for (const [index, held] of writer.heldBy(other).entries()) {

@@ -44,8 +44,8 @@ export interface AcceptorState {
 /** One process of a node. */
 export interface Peer {
   readonly nodeId: string
-  /** Unique to the process (see `createVoterId`). 0.4.0 nodes have none. */
-  readonly voterId?: string | undefined
+  /** Unique to the process (see `createVoterId`). */
+  readonly voterId: string
 }
 
 /** An acceptor's positive response to a poll, prepare or accept request. */
@@ -65,7 +65,7 @@ export interface AcceptRequest {
   /** The proposer's previous ballot. If a proposal has that ballot, it is committed. */
   readonly after?: Ballot | undefined
   /** The voter ID of the proposer. */
-  readonly voterId?: string | undefined
+  readonly voterId: string
 }
 
 /** Builds a process's voter ID. `nonce` must be 16 random hexadecimal digits. */

@@ -17,7 +17,7 @@ import {
   selectWritable,
 } from './poll.ts'
 import { isQuorum } from './quorum.ts'
-import { chooseMemberId, computeNextMembers, haveSameIds } from './voter-set.ts'
+import { computeNextMembers, haveSameIds } from './voter-set.ts'
 
 export type Request =
   | { readonly type: 'prepare'; readonly ballot: Ballot }
@@ -230,7 +230,7 @@ function createInitialValue({ members: bootstrapIds, votes }: PollResult): Value
   const members = votes
     .filter(({ nodeId, phase }) => bootstrapIds.includes(nodeId) || phase === 'serving')
     .toSorted((a, b) => Number(b.hasDisk) - Number(a.hasDisk))
-    .map((vote) => chooseMemberId(vote, votes))
+    .map((vote) => vote.voterId)
   return { members, isInitial: true, records: [] }
 }
 

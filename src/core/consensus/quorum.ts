@@ -27,7 +27,7 @@ export function isQuorum(
 ): boolean {
   if (isInitial) return findAbsentMembers(members, votes).length === 0
   // Every voter has accepted a proposal. A node that has not can only match a voter set that 0.4.0
-  // shares, which lists node IDs, and then it has lost its disk.
+  // stored in members.json, which lists node IDs, and then it has lost its disk.
   const votesWithState = votes.filter(({ accepted }) => accepted !== undefined)
   return [members, former ?? members].every((ids) =>
     isMajorityPresent(ids, findAbsentMembers(ids, votesWithState)),

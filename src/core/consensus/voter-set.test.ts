@@ -12,7 +12,8 @@ const votesOf = (words) =>
     const running = word.includes('?') ? 'starting' : 'serving'
     const phase = word.includes('!') ? 'stopping' : running
     const accepted = word.includes('0') ? undefined : {}
-    return { nodeId: ids.at(-1), ids, phase, accepted, hasDisk: !word.includes('~') }
+    const id = ids.at(-1)
+    return { nodeId: id, voterId: id, ids, phase, accepted, hasDisk: !word.includes('~') }
   })
 
 test.each([

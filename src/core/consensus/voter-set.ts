@@ -34,7 +34,7 @@ export function computeNextMembers(
   }
   const newIds = eligibleVotes
     .filter((vote) => vote.phase === 'serving' && ![...keptVotes.values()].includes(vote))
-    .map((vote) => chooseMemberId(vote, votes))
+    .map((vote) => vote.voterId)
     .sort()
   const presentCount = keptVotes.size + newIds.length
   if (presentCount === 0) return members
@@ -42,19 +42,11 @@ export function computeNextMembers(
   const keepsAbsent = presentCount === FAULT_TOLERANT_SIZE - 1 && absentIds.length > newIds.length
   const keptIds = members.flatMap((id) => {
     const vote = keptVotes.get(id)
-    if (vote !== undefined) return chooseMemberId(vote, votes)
+    if (vote !== undefined) return vote.voterId
     return keepsAbsent && id === absentIds[0] ? id : []
   })
   const addedIds = newIds.slice(0, Math.max(0, MEMBERS_MAX - keptIds.length))
   return presentCount > FAULT_TOLERANT_SIZE ? [...addedIds, ...keptIds] : [...keptIds, ...addedIds]
-}
-
-/**
- * Returns the ID under which a node enters a voter set. That is its node ID while a 0.4.0 node is
- * among the `votes`, since that node would keep changing voter IDs back.
- */
-export function chooseMemberId({ nodeId, voterId = nodeId }: Vote, votes: readonly Vote[]): string {
-  return votes.every((vote) => vote.voterId !== undefined) ? voterId : nodeId
 }
 
 export function haveSameIds(left: readonly string[], right: readonly string[]): boolean {

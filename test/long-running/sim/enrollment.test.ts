@@ -106,10 +106,8 @@ test('an agent removal made without quorum wins over later changes and 1,000 re-
     expect(await run.finish(run.enroll(node, 'b', joinKey))).toBe('enrolled')
   }
   await run.heal()
-  for (const { agentIndex, records } of run.running) {
+  for (const { agentIndex } of run.running) {
     expect(['a', 'b'].map((name) => agentIndex.get(name).state)).toEqual(['removed', 'removed'])
-    const isMarked = () => records.get(AGENT_RECORD, 'b').value.state === 'removed'
-    await run.until(() => (isMarked() ? undefined : 'a 0.4.0 node would admit b'))
   }
   expect(await run.finish(run.enroll(node, 'b', joinKey))).toMatch(/^409/)
   expect(sim.violation).toBeUndefined()
@@ -144,7 +142,7 @@ test('a removal outlives its agent for a limited time if a node has missed the d
   expect(first.node.agentIndex.get('a').state).toBe('approved')
 })
 
-test('a removal by a 0.4.0 node, which writes no removal record, wins over 28 re-enrollments', async () => {
+test('a removal without a removal record, as 0.4.0 stored it, wins over 28 re-enrollments', async () => {
   const { run, sim, sites } = await cluster(3)
   const [{ node }, , last] = sites
   const joinKey = await run.finish(run.makeJoinKey(node, 1, { reenroll: 'allow' }))

@@ -1,7 +1,6 @@
 import { onTestFinished, vi } from 'vitest'
 import { GOSSIPED_FEATURES } from '#core/protocol/node-announcement.ts'
 import { ClusterTable } from '#core/routing-table/cluster-table.ts'
-import { RECORDS_DIGEST_KEY, FEATURES_KEY } from '#core/routing-table/node.ts'
 import { RecordingLogger } from '../piko/recording-logger.ts'
 import { RecordFiles } from '#server/state/records/disk/record-files.ts'
 import { defineRecordKind, recordHandler } from '#server/state/records/record-kind.ts'
@@ -23,8 +22,8 @@ interface NodeOptions extends Partial<RecordStoreOptions> {
   readonly folder?: string
   /** Gets a line for each change. */
   readonly changes?: string[]
-  /** Behaves like 0.2.0: it accepts no pushed records, and does not advertise newer kinds. */
-  readonly isOlder?: boolean
+  /** Whether the node's features have not reached its peers. */
+  readonly isUnannounced?: boolean
   readonly kinds?: typeof KINDS
   /** A test may change it while the node runs. */
   readonly clock?: { aheadMs: number }
@@ -39,18 +38,18 @@ export class FakeCluster {
     const {
       folder,
       changes,
-      isOlder = false,
+      isUnannounced = false,
       kinds = KINDS,
       logger = new RecordingLogger(),
     } = options
     const table = new ClusterTable(nodeId, { random: Math.random, getInFlightCount: () => 0 })
-    const keys = new Map(isOlder ? [[FEATURES_KEY, 'node-calls']] : GOSSIPED_FEATURES)
+    const keys = new Map(isUnannounced ? [] : GOSSIPED_FEATURES)
     const records = new RecordStore({
       nodeId,
       calls: this.calls.from(nodeId),
       nodes: () => table.nodes(),
       advertise: (key, digest) => {
-        if (!isOlder || key === RECORDS_DIGEST_KEY) keys.set(key, digest)
+        keys.set(key, digest)
         this.gossip()
       },
       isShared: true,

@@ -169,7 +169,7 @@ export class MemberWatch {
     this.isChecking = true
     let poll = await consensus.poll()
     const servingIds = poll.votes.flatMap((vote) => (vote.phase === 'serving' ? vote.nodeId : []))
-    const leaderId = [nodeOrder.findOldestWithFeature('votes'), ...servingIds.sort()].find((id) =>
+    const leaderId = [nodeOrder.coordinatorId, ...servingIds.sort()].find((id) =>
       servingIds.includes(id),
     )
     if (leaderId !== undefined && consensus.needsReconcile(poll)) {

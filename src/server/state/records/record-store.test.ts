@@ -38,7 +38,11 @@ test("RecordStore: a write's result lists the nodes that have not received the r
   const cluster = new FakeCluster()
   const rule = kindOf('rule')
   const a = await cluster.start('a', { kinds: [...KINDS, rule] })
-  await Promise.all([cluster.start('b'), cluster.start('c'), cluster.start('d', { isOlder: true })])
+  await Promise.all([
+    cluster.start('b'),
+    cluster.start('c'),
+    cluster.start('d', { isUnannounced: true }),
+  ])
   cluster.cut('c')
   expect((await a.put(BLOCK, 'shop', {})).missing_nodes).toEqual([
     { id: 'c', error: 'no response' },
@@ -48,16 +52,8 @@ test("RecordStore: a write's result lists the nodes that have not received the r
   expect((await a.put(rule, 'shop', {})).missing_nodes).toMatchObject([
     { id: 'b', error: older },
     { id: 'c' },
-    { id: 'd', error: older },
+    { id: 'd', error: 'it has not fetched the change yet' },
   ])
-})
-
-test('RecordStore: if all peers run an older release, a write waits until a peer has pulled the record', async () => {
-  const cluster = new FakeCluster()
-  const [a, b] = [await cluster.start('a'), await cluster.start('b', { isOlder: true })]
-  const written = a.put(BLOCK, 'shop', {}).then((outcome) => [outcome, keysOf(b, BLOCK)])
-  await ticks(3)
-  expect(await written).toEqual([{ durable: false }, ['shop']])
 })
 
 test('RecordStore: a stopping node sends its peers the records that they are missing', async () => {
@@ -108,7 +104,7 @@ test('RecordStore: an expired record no longer counts against the record limit, 
 
 test('RecordStore: a node does not pull from a peer that has nothing new', async () => {
   const cluster = new FakeCluster()
-  const a = await cluster.start('a', { isOlder: true })
+  const a = await cluster.start('a', { isUnannounced: true })
   a.receive([LATER])
   // The node that saw a purged record keeps its counter.
   await a.put(BLOCK, 'shop', {}, Date.now() + 1_000)

@@ -68,7 +68,7 @@ export class VoterNode {
       isShared: true,
       isJoinConfigured: true,
       storage: disk.storage(pause('records')),
-      coordinator: () => nodeOrder.findOldestWithFeature('takes-records'),
+      coordinator: () => nodeOrder.coordinatorId,
     })
     this.records.registerKinds(REGISTER)
     this.memberWatch = new MemberWatch({

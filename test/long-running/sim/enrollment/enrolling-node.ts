@@ -13,10 +13,6 @@ import {
 } from '#server/features/agents/enrollment/enrollment-ledger.ts'
 import { AGENT_TOMBSTONE, JOIN_KEY } from '#server/features/agents/enrollment/join-key.ts'
 import { ENROLL_CALL, Registrar } from '#server/features/agents/enrollment/registrar.ts'
-import {
-  BACKFILL_INTERVAL_MS,
-  RemovalBackfill,
-} from '#server/features/agents/enrollment/removal-backfill.ts'
 import { AgentIndex } from '#server/features/agents/enrollment/agent-index.ts'
 import type { NodeServices, PrimaryServices } from '#server/features/feature.ts'
 import { MemberWatch } from '#server/features/nodes/member-watch.ts'
@@ -92,14 +88,12 @@ export class EnrollingNode extends SimNode {
     const services = { nodeId, records, calls, logger, tenants, config, table, events: this.bus }
     this.services = services as unknown as NodeServices
     this.agentIndex = new AgentIndex(tenants, this.records, true)
-    const backfill = new RemovalBackfill(records)
     records.registerKinds(JOIN_KEY, ENROLLMENT_LEDGER)
     records.registerHandlers(
       recordHandler(AGENT_TOMBSTONE, (id) => watch.cleared(id)),
       ...watchAgentRecords((key) => {
         const agent = getAgentRecord(records, key)
         this.agentIndex.set(key, agent)
-        backfill.onAgentChanged(key)
         watch.holds(this, key, agent)
       }),
     )
@@ -121,7 +115,6 @@ export class EnrollingNode extends SimNode {
     // The simulation has no tunnels.
     this.features.push(memberParts, registrar, {
       handlers: [createCallHandler(IS_ONLINE_CALL, () => false)],
-      restore: async () => void timers.every(BACKFILL_INTERVAL_MS, () => void backfill.run()),
     })
   }
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { createTemporaryRejection } from './admission.ts'
 
-test('a temporary enrollment rejection has the wire format that 0.3.0 and 0.4.0 nodes read', () => {
+test('a temporary enrollment rejection has the wire format that 1.2.3 nodes read', () => {
   expect(createTemporaryRejection(409, 'busy', 2)).toEqual({
     status: 409,
     error: 'busy',

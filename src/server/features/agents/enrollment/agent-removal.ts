@@ -1,11 +1,9 @@
 import { DAY_MS } from '#std/duration.ts'
 import { toWriteResult, type WriteResult } from '../../../state/records/record-backend.ts'
-import type { RecordUpdate } from '../../../state/records/record-kind.ts'
 import type { RecordStore } from '../../../state/records/record-store.ts'
 import {
   AGENT_RECORD,
   AGENT_REMOVAL_RECORD,
-  type AgentRecord,
   removalKey,
   VERSION_INCREMENTS,
 } from '../agent-record.ts'
@@ -15,8 +13,8 @@ import type { EnrolledAgent } from './agent-index.ts'
 const UNCONFIRMED_DELETION_TTL_MS = 30 * DAY_MS
 
 /**
- * Writes an agent's removal record, and marks its agent record for nodes before 0.5.0. Neither
- * write needs a quorum or waits for the other.
+ * Writes an agent's removal record, and sets the `state` of its agent record. Neither write
+ * needs a quorum or waits for the other.
  */
 export async function writeRemoval(
   records: RecordStore,
@@ -24,8 +22,10 @@ export async function writeRemoval(
 ): Promise<WriteResult> {
   const writes = [records.put(AGENT_REMOVAL_RECORD, removalKey(key, agent), {})]
   // Mark only once, or the increments of repeated removals would add up and outrank a deletion.
-  if (agent.state !== 'removed')
-    writes.push(records.putAll(AGENT_RECORD, [[key, markRemoved(agent)]]))
+  if (agent.state !== 'removed') {
+    const value = { ...agent, state: 'removed' } as const
+    writes.push(records.putAll(AGENT_RECORD, [[key, { value, step: VERSION_INCREMENTS.remove }]]))
+  }
   const results = await Promise.all(writes)
   const missingNodes = results.flatMap((result) => result.missing_nodes ?? [])
   return toWriteResult(
@@ -49,9 +49,4 @@ export async function discardRemoval(
   if (!records.has(AGENT_REMOVAL_RECORD, id)) return
   if (deletion.missing_nodes === undefined) await records.delete(AGENT_REMOVAL_RECORD, id)
   else await records.put(AGENT_REMOVAL_RECORD, id, {}, nowMs + UNCONFIRMED_DELETION_TTL_MS)
-}
-
-/** Returns the agent record update through which nodes before 0.5.0 see a removal. */
-export function markRemoved(agent: AgentRecord): RecordUpdate<AgentRecord> {
-  return { value: { ...agent, state: 'removed' }, step: VERSION_INCREMENTS.remove }
 }

@@ -152,7 +152,6 @@ export class EnrollmentLedger {
       const offlineKeys = await this.findOfflineKeys(requests)
       const ledger = await records.beginCompareAndSet(ENROLLMENT_LEDGER, 'last')
       const { value: lastBatch, nowMs } = ledger
-      if (lastBatch?.nodeId !== nodeId) await this.syncFromOlderNodes()
       await this.applyEntries(lastBatch?.entries ?? [])
       if (lastBatch?.entries.some((entry) => this.isUnapplied(entry)) === true) continue
       const { decisions, entries } = this.decide(requests, offlineKeys, nowMs)
@@ -359,17 +358,5 @@ export class EnrollmentLedger {
     const log = logger.child('enrollment')
     if (replacedPublicKey === undefined) log.info('agent enrolled', logFields)
     else log.warn('agent enrolled again with a new key pair', logFields)
-  }
-
-  /**
-   * Syncs records from nodes older than 0.4.0. Those nodes enroll agents without a quorum, so they
-   * may hold the only copy of an agent's record.
-   */
-  private async syncFromOlderNodes(): Promise<void> {
-    const { records, table } = this.node
-    if (this.primary.database !== undefined) return
-    const runsOlderRelease = (id: string) => table.node(id)?.features.has('votes') === false
-    const olderNodeIds = this.primary.nodeOrder.peers().filter(runsOlderRelease)
-    await Promise.all(olderNodeIds.map(async (id) => records.catchUp(id)))
   }
 }

@@ -24,7 +24,6 @@ import { JOIN_KEY_OPERATIONS } from './join-key-operations.ts'
 import { AGENT_TOMBSTONE, JOIN_KEY } from './join-key.ts'
 import { ENROLLMENT_LEDGER, IS_ONLINE_CALL } from './enrollment-ledger.ts'
 import { Registrar } from './registrar.ts'
-import { BACKFILL_INTERVAL_MS, RemovalBackfill } from './removal-backfill.ts'
 import { AgentIndex } from './agent-index.ts'
 import { SIGNING_KEY, SigningKeys } from './signing-keys.ts'
 import { TokenExchange } from './token-exchange.ts'
@@ -57,8 +56,6 @@ class Enrollment implements FeatureComponents {
   private readonly keys: SigningKeys
   private readonly tokenExchange: TokenExchange
   private readonly registrar: Registrar | undefined
-  private readonly backfill: RemovalBackfill | undefined
-  private backfillTimer: NodeJS.Timeout | undefined
   private timer: NodeJS.Timeout | undefined
 
   /**
@@ -87,7 +84,6 @@ class Enrollment implements FeatureComponents {
     this.keys = keys
     this.tokenExchange = new TokenExchange(node, agentIndex, keys)
     this.registrar = primary && new Registrar(node, primary, agentIndex)
-    this.backfill = primary && new RemovalBackfill(node.records)
     this.handlers = [
       ...(this.registrar?.handlers ?? []),
       createCallHandler(IS_ONLINE_CALL, (publicKey) =>
@@ -103,7 +99,6 @@ class Enrollment implements FeatureComponents {
   }
 
   async start(): Promise<void> {
-    this.backfillTimer = setInterval(() => void this.backfill?.run(), BACKFILL_INTERVAL_MS).unref()
     this.timer = setTimeout(() => void this.rotateIfDue(), ROTATION_CHECK_INTERVAL_MS).unref()
   }
 
@@ -112,7 +107,6 @@ class Enrollment implements FeatureComponents {
   }
 
   close(): void {
-    clearInterval(this.backfillTimer)
     clearTimeout(this.timer)
     this.timer = undefined
   }
@@ -146,7 +140,6 @@ class Enrollment implements FeatureComponents {
       getAgentRecord(this.node.records, key),
     ]
     this.agentIndex.set(key, agent)
-    this.backfill?.onAgentChanged(key)
     if (previousRecord?.state !== 'approved') return
     const hasLostPatterns = previousRecord.listen.some(
       (pattern) => agent?.listen.includes(pattern) !== true,

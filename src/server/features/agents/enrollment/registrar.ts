@@ -1,11 +1,6 @@
 import { describeError } from '#std/errors.ts'
 import { shapeValidator } from '#std/shape.ts'
-import {
-  type CallHandler,
-  defineCall,
-  createCallHandler,
-  parseNoBody,
-} from '../../../cluster/rpc/call.ts'
+import { type CallHandler, defineCall, createCallHandler } from '../../../cluster/rpc/call.ts'
 import { RecordError } from '../../../state/records/store/record-set.ts'
 import type { ServerConfig } from '../../../settings.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
@@ -55,17 +50,6 @@ export const ENROLL_CALL = defineCall<
 >({
   name: 'agents.enroll',
   parse: (body) => parseEnrollmentRequest(body) as (EnrollmentRequest & HopCount) | undefined,
-  needsSecret: true,
-  merge: 'primary',
-})
-
-/**
- * 0.3.0 nodes report each issued token to the registrar. The RPC is accepted for compatibility and
- * ignored.
- */
-const TOKEN_ISSUED_CALL = defineCall<null, null>({
-  name: 'agents.sighted',
-  parse: parseNoBody,
   needsSecret: true,
   merge: 'primary',
 })
@@ -126,7 +110,6 @@ export class Registrar {
         const outcome = await this.route(request)
         return 'error' in outcome ? { message: outcome.error, ...outcome } : outcome
       }),
-      createCallHandler(TOKEN_ISSUED_CALL, () => null),
     ]
   }
 
@@ -136,7 +119,7 @@ export class Registrar {
   }
 
   private get nodeId(): string {
-    return this.primary.nodeOrder.findOldestWithFeature('enrolls-agents')
+    return this.primary.nodeOrder.coordinatorId
   }
 
   private async route({ hops = 0, ...request }: EnrollmentRequest & HopCount) {

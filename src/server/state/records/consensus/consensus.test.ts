@@ -68,7 +68,12 @@ test('Consensus: an in-flight proposal is rejected once a higher ballot supersed
 test('Consensus: a new node does not bootstrap without a standalone peer that has left', async () => {
   const cluster = new FakeCluster()
   const a = await cluster.start('a')
-  const peer = { id: 'a', status: 'unreachable', features: new Set(['votes']), records: '' }
+  const peer = {
+    id: 'a',
+    status: 'unreachable',
+    features: new Set(['later-tenant-cutoffs']),
+    records: '',
+  }
   cluster.cut('b')
   const b = await cluster.start('b', { coordinator: () => 'b', nodes: () => [peer] })
   await b.consensus.poll()

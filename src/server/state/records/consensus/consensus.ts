@@ -50,9 +50,11 @@ const POLL_CALL = defineCall<{ readonly stamp?: Ballot | undefined }, Vote>({
 const ACCEPT_CALL = defineCall<AcceptRequest, Vote>({
   name: 'majority.accept',
   parse: (body) => {
-    const fields = shapeValidator({ decision: 'object', after: 'object?', voterId: 'text?' })(body)
+    const fields = shapeValidator({ decision: 'object', after: 'object?', voterId: 'text' })(body)
     const decision = parseProposal(fields?.decision)
-    return decision && { decision, after: parseBallot(fields?.after), voterId: fields?.voterId }
+    return (
+      fields && decision && { decision, after: parseBallot(fields.after), voterId: fields.voterId }
+    )
   },
   needsSecret: true,
   merge: 'primary',
@@ -186,10 +188,7 @@ export class Consensus {
     const { calls, replica, timers } = this.options
     if (replica.hasFinishedStartup) peers.refresh()
     const requests = peers.reachableIds.map(async (id) => calls.call(id, POLL_CALL, {}))
-    const poll = this.proposer.tally(
-      await collectVotes(requests, isEnough, timers, TIMEOUTS_MS.poll),
-    )
-    return { ...poll, hasQuorum: poll.hasQuorum && peers.hasLegacyQuorum() }
+    return this.proposer.tally(await collectVotes(requests, isEnough, timers, TIMEOUTS_MS.poll))
   }
 
   private async run(poll: PollResult, task: ProposerTask<Outcome>): Promise<void> {

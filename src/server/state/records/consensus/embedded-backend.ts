@@ -38,12 +38,9 @@ const COMPARE_AND_SET_TIMEOUT_MS = 10_000
  */
 const PROPOSAL_CHARACTERS_MAX = 512 * 1024
 
-/**
- * The requested mutual exclusion level of a conditional write. Nodes before 0.4.0 do not support
- * `exclusion`, and always behave as `best-effort`.
- */
+/** The requested mutual exclusion level of a conditional write. */
 interface ConditionalRequest {
-  readonly exclusion?: string | undefined
+  readonly exclusion: string
 }
 
 /** The coordinator's response when it has no quorum. `minority` marks it, and repeats `message`. */
@@ -61,12 +58,12 @@ const READ_CALL = defineCall<
       readonly record?: unknown
       readonly nowMs: number
       readonly stamp?: Ballot | undefined
-      readonly voterId?: string
+      readonly voterId: string
     }
   | NoQuorumResponse
 >({
   name: 'records.read',
-  parse: shapeValidator({ kind: 'text', key: 'text', exclusion: 'text?' }),
+  parse: shapeValidator({ kind: 'text', key: 'text', exclusion: 'text' }),
   needsSecret: true,
   merge: 'primary',
 })
@@ -80,7 +77,7 @@ const COMPARE_AND_SET_CALL = defineCall<
   WriteResult | NoQuorumResponse | null
 >({
   name: 'records.swap',
-  parse: shapeValidator({ record: 'object', seen: 'object?', exclusion: 'text?' }),
+  parse: shapeValidator({ record: 'object', seen: 'object?', exclusion: 'text' }),
   needsSecret: true,
   merge: 'primary',
 })

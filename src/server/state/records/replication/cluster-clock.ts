@@ -1,4 +1,4 @@
-import type { ClusterNode } from '#core/routing-table/node.ts'
+import { type ClusterNode, hasAnnounced } from '#core/routing-table/node.ts'
 import type { Timers } from '#io/net/loop/timers.ts'
 import { DAY_MS, formatDuration } from '#std/duration.ts'
 import {
@@ -226,7 +226,7 @@ export class ClusterClock {
 
   private getCapablePeerIds(): string[] {
     return [...this.options.nodes()]
-      .filter(({ status, features }) => status === 'reachable' && features.has('tells-time'))
+      .filter((node) => node.status === 'reachable' && hasAnnounced(node))
       .map(({ id }) => id)
   }
 }

@@ -1,6 +1,7 @@
 import {
   type ClusterNode,
   EXTENDED_RECORDS_DIGEST_KEY,
+  hasAnnounced,
   RECORDS_DIGEST_KEY,
 } from '#core/routing-table/node.ts'
 import type { Logger } from '#io/log/logger.ts'
@@ -22,8 +23,8 @@ import {
   mayHaveBeenDeleted,
   parseHistory,
 } from './history.ts'
-import { type RecordPage, EMPTY_DIGEST, TOMBSTONE_TTL_MS } from '../store/record-set.ts'
-import { type SharedRecord, formatRecordId, isNewerThan, LEGACY_KINDS } from '../store/record.ts'
+import { type RecordPage, EMPTY_DIGEST } from '../store/record-set.ts'
+import { type SharedRecord, formatRecordId, isNewerThan } from '../store/record.ts'
 import type { Replica } from '../store/replica.ts'
 
 /**
@@ -37,30 +38,21 @@ const DIGEST_MISMATCH_TICKS = 8
  * each one.
  */
 const BATCH_TIMEOUT_MS = 10_000
-/** How long to wait for a 0.2.0 node to pull a write that could not be pushed to any peer. */
-const LEGACY_PULL_TIMEOUT_MS = 3_000
-const LEGACY_PULL_CHECK_INTERVAL_MS = 50
 
 interface PullQuery {
   readonly buckets: readonly unknown[]
   readonly firstBucket: number
-  readonly after?: string | undefined
-  /** The caller's current time. Nodes before 0.4.0 do not send it. */
-  readonly nowMs?: number | undefined
+  readonly after: string
+  /** The caller's current time. */
+  readonly nowMs: number
 }
 
 interface PulledPage extends RecordPage {
-  /** 0.2.0 nodes send no history, only `isStale`. */
-  readonly history?: History
-  /**
-   * Whether the peer was out of sync for longer than the tombstone TTL, and may hold deleted
-   * records.
-   */
-  readonly isStale: boolean
-  /** Whether the node has completed `RecordStore.finishStartup`. 0.2.0 nodes do not send it. */
-  readonly isInformed?: boolean
-  /** Identifies the responding process. Nodes before 0.5.0 do not send it. */
-  readonly voterId?: string
+  readonly history: History
+  /** Whether the node has completed `RecordStore.finishStartup`. */
+  readonly isInformed: boolean
+  /** Identifies the responding process. */
+  readonly voterId: string
 }
 
 /** Requests the records in the buckets whose digests differ from `buckets`. */
@@ -69,8 +61,8 @@ const PULL_CALL = defineCall<PullQuery, PulledPage>({
   parse: shapeValidator({
     buckets: 'list',
     firstBucket: 'integer',
-    after: 'text?',
-    nowMs: 'integer?',
+    after: 'text',
+    nowMs: 'integer',
   }),
   needsSecret: true,
   merge: 'primary',
@@ -125,8 +117,6 @@ interface PushResult {
  * has the write. Until then it serves with the records that it has. If both sides of a partition
  * changed a record, the newer version wins and the other is lost. A write is also lost if every
  * node that holds it crashes before it reaches a disk or the database.
- *
- * 0.2.0 nodes, called *legacy* nodes here, accept no pushes and pull only the legacy kinds.
  */
 export class RecordReplicator {
   readonly handlers = [
@@ -135,7 +125,7 @@ export class RecordReplicator {
       const page = this.replica.set.getDiffPage(buckets, firstBucket, after, nowMs)
       const isInformed = this.replica.hasFinishedStartup
       const { voterId } = this
-      return { ...page, history, isStale: history.absence !== undefined, isInformed, voterId }
+      return { ...page, history, isInformed, voterId }
     }),
     createCallHandler(PUSH_CALL, async ({ records: incomingRecords }) => {
       const { replica } = this
@@ -273,12 +263,10 @@ export class RecordReplicator {
     const targets = this.pushTargets()
     const missingNodes: MissingNode[] = []
     let isSaved = false
-    let hasReachedPeer = false
     await Promise.all(
       targets.map(async (id) => {
         try {
           const response = await this.options.calls.call(id, PUSH_CALL, { records }, timeoutMs)
-          hasReachedPeer = true
           isSaved ||= response.isSaved
           if (!response.isEnforced) missingNodes.push({ id, error: CANNOT_ENFORCE_MESSAGE })
         } catch (error) {
@@ -286,11 +274,11 @@ export class RecordReplicator {
         }
       }),
     )
-    const isLegacyKind = records.every(({ kind }) => LEGACY_KINDS.includes(kind))
-    if (!hasReachedPeer && isLegacyKind) await this.waitForLegacyPull()
-    for (const node of this.getKnownPeers().filter(({ id }) => !targets.includes(id))) {
-      const error = this.describeMissing(node, isLegacyKind)
-      if (error !== undefined) missingNodes.push({ id: node.id, error })
+    for (const { id, status } of this.getKnownPeers()) {
+      if (targets.includes(id)) continue
+      const error =
+        status === 'reachable' ? 'it has not fetched the change yet' : `node ${id} is not in reach`
+      missingNodes.push({ id, error })
     }
     return { isSaved, missing: missingNodes.sort((a, b) => (a.id < b.id ? -1 : 1)) }
   }
@@ -302,8 +290,7 @@ export class RecordReplicator {
   async handOver(): Promise<void> {
     if (this.replica.set.digest === EMPTY_DIGEST && this.replica.set.nonLegacyKindsDigest === '')
       return
-    const { results } = await gather(this.options.calls, this.pushTargets(), HAND_OVER_CALL, null)
-    if (results.length === 0) await this.waitForLegacyPull()
+    await gather(this.options.calls, this.pushTargets(), HAND_OVER_CALL, null)
   }
 
   /** Returns all peers except those that have left. */
@@ -312,34 +299,9 @@ export class RecordReplicator {
     return [...nodes()].filter(({ id, status }) => id !== nodeId && status !== 'left')
   }
 
-  /** Returns the IDs of the reachable peers that accept pushes. */
+  /** Returns the IDs of the reachable peers that have announced themselves. */
   private pushTargets(): string[] {
-    return this.peers().flatMap(({ id, features }) => (features.has('takes-records') ? id : []))
-  }
-
-  /**
-   * Returns the reason why a node that received no push is missing the write, or undefined if the
-   * node has already pulled the write.
-   */
-  private describeMissing(node: ClusterNode, isLegacyKind: boolean): string | undefined {
-    if (node.status !== 'reachable') return `node ${node.id} is not in reach`
-    if (!isLegacyKind && isLegacy(node)) return CANNOT_ENFORCE_MESSAGE
-    return isLegacyKind && this.hasSameDigest(node)
-      ? undefined
-      : 'it has not fetched the change yet'
-  }
-
-  /** Waits up to LEGACY_PULL_TIMEOUT_MS for a legacy node to pull this node's records. */
-  private async waitForLegacyPull(): Promise<void> {
-    for (
-      let waitedMs = 0;
-      waitedMs < LEGACY_PULL_TIMEOUT_MS;
-      waitedMs += LEGACY_PULL_CHECK_INTERVAL_MS
-    ) {
-      const legacyPeers = this.peers().filter(isLegacy)
-      if (legacyPeers.length === 0 || legacyPeers.some((node) => this.hasSameDigest(node))) return
-      await this.options.timers.wait(LEGACY_PULL_CHECK_INTERVAL_MS)
-    }
+    return this.peers().flatMap((node) => (hasAnnounced(node) ? node.id : []))
   }
 
   /**
@@ -351,13 +313,10 @@ export class RecordReplicator {
     return records.startsWith(`${this.replica.set.digest} `)
   }
 
-  /**
-   * Whether the peer holds the same versions as this node, for all kinds that its release supports.
-   */
+  /** Whether the peer holds the same versions as this node. */
   private isInSyncWith(node: ClusterNode): boolean {
-    const hasSameNewKindsDigest =
-      isLegacy(node) || node.extendedRecordsDigest === this.replica.set.nonLegacyKindsDigest
-    return hasSameNewKindsDigest && this.hasSameDigest(node)
+    const { nonLegacyKindsDigest } = this.replica.set
+    return node.extendedRecordsDigest === nonLegacyKindsDigest && this.hasSameDigest(node)
   }
 
   /**
@@ -404,29 +363,14 @@ export class RecordReplicator {
     )
     // Use the history from the first page. The peer may drop stale records between pages, and its
     // newer history would wrongly mark the copies already fetched as up to date.
-    const { history: rawHistory, isStale, isInformed = false } = pages[0] as PulledPage
-    const history = parseHistory(rawHistory) ?? this.estimateLegacyHistory(nodeId, isStale)
+    const { history: rawHistory, isInformed } = pages[0] as PulledPage
+    const history = parseHistory(rawHistory)
+    if (history === undefined) throw new Error(`node ${nodeId} sent a malformed sync history`)
     return { records, history, isInformed }
-  }
-
-  /**
-   * Estimates the sync history of a 0.2.0 node, which sends none. A node with records is assumed to
-   * be as old as the cluster, and an empty node is assumed to be new.
-   */
-  private estimateLegacyHistory(nodeId: string, isStale: boolean): History {
-    const { nowMs } = this.replica.history
-    if (isStale) return { sinceMs: 0, absence: { fromMs: nowMs - TOMBSTONE_TTL_MS, toMs: nowMs } }
-    const { records = '' } = this.peers().find(({ id }) => id === nodeId) ?? {}
-    return { sinceMs: records === '' || records.startsWith(EMPTY_DIGEST) ? nowMs : 0 }
   }
 }
 
 const CANNOT_ENFORCE_MESSAGE = 'it runs an older release, which cannot enforce this'
-
-/** Whether a node uses the 0.2.0 replication protocol. False until its digest has arrived. */
-function isLegacy({ features, records }: ClusterNode): boolean {
-  return records !== '' && !features.has('takes-records')
-}
 
 interface FetchResult {
   readonly records: readonly SharedRecord[]

@@ -336,14 +336,13 @@ export class RecordSet {
 
   /**
    * Returns a page of records from the buckets whose digests differ from `peerDigests`. An empty
-   * `peerDigests` selects all buckets. The page starts in `firstBucket`, after the ID `after`. If
-   * `after` is undefined, the caller is a 0.2.0 node that cannot resume within a bucket, so pages
-   * end only at bucket boundaries. `peerNowMs` is the caller's current time.
+   * `peerDigests` selects all buckets. The page starts in `firstBucket`, after the ID `after`.
+   * `peerNowMs` is the caller's current time.
    */
   getDiffPage(
     peerDigests: readonly unknown[],
     firstBucket = 0,
-    after?: string,
+    after = '',
     peerNowMs = Infinity,
   ): RecordPage {
     const localDigests = this.bucketDigests()
@@ -352,23 +351,17 @@ export class RecordSet {
     )
     const records: SharedRecord[] = []
     let byteLength = 0
-    // A 0.2.0 node sends only the first group of buckets, because it does not support the newer
-    // record kinds.
-    const endBucket = peerDigests.length === BUCKETS_PER_GROUP ? BUCKETS_PER_GROUP : BUCKET_COUNT
-    for (let bucket = Math.max(0, firstBucket); bucket < endBucket; bucket++) {
+    for (let bucket = Math.max(0, firstBucket); bucket < BUCKET_COUNT; bucket++) {
       const extraEntries = retainedByPeer.filter((entry) => entry.bucket === bucket)
       if (localDigests[bucket] === peerDigests[bucket] && extraEntries.length === 0) continue
-      if (byteLength >= PAGE_BYTES) return { records, nextBucket: bucket }
-      const firstId = bucket === firstBucket ? (after ?? '') : ''
+      const firstId = bucket === firstBucket ? after : ''
       const entries = [...(this.buckets[bucket] ?? []), ...extraEntries].filter(
         ({ id }) => id > firstId,
       )
       for (const { id, record, byteLength: entryBytes } of entries.sort(byId)) {
         records.push(record)
         byteLength += entryBytes
-        if (after !== undefined && byteLength >= PAGE_BYTES) {
-          return { records, nextBucket: bucket, after: id }
-        }
+        if (byteLength >= PAGE_BYTES) return { records, nextBucket: bucket, after: id }
       }
     }
     return { records }
