@@ -68,7 +68,7 @@ export type RelayedPin =
   | { readonly step: 'single'; readonly connectionId?: undefined }
 
 /** The version of a preamble that ends with a caller header. All others have the first version. */
-export const CALLER_VERSION = 2
+const CALLER_VERSION = 2
 
 /**
  * The highest preamble version that this node supports and gossips (see RELAY_VERSION_KEY in

@@ -1,5 +1,5 @@
 import type { ClusterTable } from '#core/routing-table/cluster-table.ts'
-import { errorCode, toError } from '#std/errors.ts'
+import { toError } from '#std/errors.ts'
 import type { Calls, Call } from './call.ts'
 
 /** A node that did not return a result, and the reason. */
@@ -42,17 +42,6 @@ export async function gather<Body, Result>(
 /** Returns the IDs of all nodes, so that `gather` reports the unreachable ones as missing. */
 export function memberIds(table: ClusterTable): string[] {
   return Array.from(table.nodes()).flatMap(({ id, status }) => (status === 'left' ? [] : id))
-}
-
-/** Lists the nodes that failed. `oldNodeHint` explains the error of one that lacks the RPC. */
-export function listMissing(
-  errorsByNode: ReadonlyMap<string, Error>,
-  oldNodeHint: string,
-): MissingNode[] {
-  return Array.from(errorsByNode, ([id, error]) => ({
-    id,
-    error: errorCode(error) === 'failed' ? `${error.message}; ${oldNodeHint}` : error.message,
-  }))
 }
 
 /**

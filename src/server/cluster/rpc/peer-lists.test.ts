@@ -19,13 +19,9 @@ function worldOf(held: Readonly<Record<string, string[]>>) {
       timers: { nowMs: () => second * 1_000 },
       updates: { name: 'news', onMessage: () => {} },
       digest: { name: 'digest', getIds: () => ids },
-      lists: [
-        { name: 'later', isOptional: true, items: () => [], merge: () => {} },
-        { name: 'list', items, merge: () => {} },
-      ],
+      lists: [{ name: 'list', items, merge: () => {} }],
     })
-    const handlers = shared.handlers.filter(({ name }) => id !== 'older' || name === 'list')
-    calls.handle(id, ...handlers)
+    calls.handle(id, ...shared.handlers)
     return shared
   })
   const pass = async (seconds: number) => {
@@ -69,9 +65,9 @@ test("PeerLists: fetches a peer's list if its digest differs, and refetches only
   expect(await pass(40)).toEqual(['b@90', 'c@100'])
 })
 
-test('PeerLists: fetches the list of a peer on an older release, and an outdated or unreachable peer does not block fetches from other peers', async () => {
-  const { calls, pass } = worldOf({ a: [], older: ['1'], lost: ['1'], d: ['1'] })
-  expect(await pass(6)).toContain('older@0')
+test('PeerLists: an unreachable peer does not block fetches from other peers', async () => {
+  const { calls, pass } = worldOf({ a: [], b: [], lost: ['1'], d: ['1'] })
+  expect(await pass(6)).toContain('b@0')
   calls.cutOff.add('lost')
   expect(await pass(29)).toEqual(['d@30'])
   calls.cutOff.clear()

@@ -1,6 +1,5 @@
 import { createHash } from 'node:crypto'
 import type { Timers } from '#io/net/loop/timers.ts'
-import { errorCode } from '#std/errors.ts'
 import {
   type Call,
   type Calls,
@@ -44,11 +43,6 @@ export interface PeerListsOptions extends PeerListsDependencies {
   /** The lists to replicate, in the order in which they are read. */
   readonly lists: readonly {
     readonly name: string
-    /**
-     * Set for lists that 0.2.0 nodes do not support. If a peer rejects the RPC for such a list, the
-     * list is skipped.
-     */
-    readonly isOptional?: boolean
     readonly items: (key: string) => Iterable<unknown> | undefined
     readonly merge: (items: readonly unknown[], key: string) => void
   }[]
@@ -179,12 +173,8 @@ export class PeerLists<Message> {
   private async read(nodeId: string): Promise<void> {
     const { calls, lists, keys = () => [''] } = this.options
     for (const key of keys()) {
-      for (const { name, isOptional = false, merge } of lists) {
-        const items = await readList(calls, nodeId, defineListCall(name), key).catch(
-          (error: unknown) => {
-            if (!isOptional || errorCode(error) !== 'failed') throw error
-          },
-        )
+      for (const { name, merge } of lists) {
+        const items = await readList(calls, nodeId, defineListCall(name), key)
         merge(items ?? [], key)
       }
     }

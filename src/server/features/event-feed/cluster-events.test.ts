@@ -55,7 +55,7 @@ test('fetchLastEvents: when all nodes are starting, the oldest node treats all c
   expect(await world.learns()).toEqual([])
 })
 
-test('fetchLastEvents: if all peers run an older release, the existing cluster state counts as already reported', async () => {
+test('fetchLastEvents: if no peer answers the RPC, the existing cluster state counts as already reported', async () => {
   const world = new World({ n2: 'old' })
   world.isOldest = true
   expect(await world.learns()).toBeUndefined()

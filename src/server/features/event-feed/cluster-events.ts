@@ -128,7 +128,7 @@ export class ClusterEvents implements ClusterTableWatcher {
 
 /** Returns a node's ID and start time: the subject's if it is a node, or else the oldest node's. */
 function getEpoch({ kind, name }: Subject, nodeOrder: NodeOrder): string | undefined {
-  const nodeId = kind === 'node' ? name : nodeOrder.findOldestWithFeature('node-calls')
+  const nodeId = kind === 'node' ? name : nodeOrder.coordinatorId
   const startedMs = nodeOrder.getStartedMs(nodeId)
   return startedMs === undefined ? undefined : `${nodeId} ${startedMs}`
 }

@@ -1,13 +1,10 @@
 import { randomUUID } from 'node:crypto'
-import type { ErrorCause } from '#io/net/http/local-reply.ts'
 import { shapeValidator } from '#std/shape.ts'
 import type { EventStream } from '../../admin/api/event-stream.ts'
-import { classifyOutcome } from '../../proxy/request-outcome.ts'
 import { defineCall, createCallHandler } from '../../cluster/rpc/call.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import { compareByTime, selectRecent } from './recent-requests.ts'
 import {
-  type RequestDocument,
   type RequestFilter,
   type RequestsDocument,
   type RequestStreamer,
@@ -15,12 +12,7 @@ import {
   REQUEST_OPERATIONS,
 } from './request-operations.ts'
 import { gather, reachableIds } from '../../cluster/rpc/gather.ts'
-import {
-  matchesFilter,
-  STREAMED_REQUESTS_PER_SECOND_MAX,
-  RequestTap,
-  type RequestBatch,
-} from './request-tap.ts'
+import { STREAMED_REQUESTS_PER_SECOND_MAX, RequestTap, type RequestBatch } from './request-tap.ts'
 
 const parseQuery = shapeValidator({ viewerId: 'text', filter: 'object', recent: 'boolean?' })
 const parseFilter = shapeValidator({
@@ -108,11 +100,7 @@ class RequestFeed implements RequestStreamer {
       query,
     )
     const { requests: mergedRequests, skipped, recent } = mergeBatches(results)
-    // Nodes up to 0.4.0 neither report the outcome nor filter by it.
-    const requests = mergedRequests
-      .map(withOutcome)
-      .filter((request) => matchesFilter(query.filter, request))
-      .toSorted(compareByTime)
+    const requests = mergedRequests.toSorted(compareByTime)
     const ownRecent = recent.filter(
       ({ time, tenant_id: id = '' }) => Date.parse(time) >= tenants.deleted.getReusedAtMs(id),
     )
@@ -128,11 +116,6 @@ export const requestFeed = defineFeature({
   operations: REQUEST_OPERATIONS,
   build: (node) => new RequestFeed(node),
 })
-
-function withOutcome(request: RequestDocument): RequestDocument {
-  const cause = request.cause as ErrorCause | undefined
-  return { ...request, outcome: request.outcome ?? classifyOutcome({ ...request, cause }) }
-}
 
 function mergeBatches(batches: readonly RequestBatch[]): Required<RequestBatch> {
   return {

@@ -41,7 +41,7 @@ const SHOWN_HEADERS = [
 export interface RequestBatch {
   readonly requests: readonly RequestDocument[]
   readonly skipped: number
-  /** The sample of earlier requests, if it was asked for. Nodes up to 0.4.0 omit it. */
+  /** The sample of earlier requests, if it was asked for. */
   readonly recent?: readonly RequestDocument[]
 }
 

@@ -19,7 +19,7 @@ import {
 } from '../../admin/api/schema.ts'
 import { KeyRing } from '../../cluster/membership/key-ring.ts'
 import { createCallHandler, defineCall } from '../../cluster/rpc/call.ts'
-import { gather, listMissing, memberIds } from '../../cluster/rpc/gather.ts'
+import { gather, memberIds } from '../../cluster/rpc/gather.ts'
 import { paginate } from '../../cluster/rpc/page.ts'
 import { defineFeature, type NodeServices } from '../feature.ts'
 import {
@@ -118,13 +118,12 @@ export const keyList = defineFeature({
 
 async function searchKeys(node: NodeServices, search: KeySearch): Promise<KeysDocument> {
   const { calls, table } = node
-  const { resultsByNode: keysByNode, errorsByNode } = await gather(
+  const { resultsByNode: keysByNode, missing: missingNodes } = await gather(
     calls,
     memberIds(table),
     KEYS_CALL,
     search,
   )
-  const missingNodes = listMissing(errorsByNode, 'releases before 0.6.0 list no keys')
   const nodeIds = [...keysByNode.keys()].toSorted(compareNaturally)
   const reports = nodeIds.flatMap((nodeId) =>
     (keysByNode.get(nodeId)?.keys ?? []).map((key) => Object.assign(key, { nodeId })),

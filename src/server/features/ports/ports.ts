@@ -28,7 +28,7 @@ export const ports = defineFeature({
       for (const [key, port] of openPorts) {
         if (!hasExpired(port) && records.has(PORT, key)) continue
         openPorts.delete(key)
-        if (primary?.nodeOrder.findOldestWithFeature('tcp-ports') !== nodeId) continue
+        if (primary?.nodeOrder.coordinatorId !== nodeId) continue
         const { endpointId: subject, tenantId } = port
         events.emit({ type: 'port.closed', subject, tenantId, data: { port: Number(key) } })
       }

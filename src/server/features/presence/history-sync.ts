@@ -1,5 +1,5 @@
 import type { ClusterTable } from '#core/routing-table/cluster-table.ts'
-import type { ClusterNode } from '#core/routing-table/node.ts'
+import { type ClusterNode, hasAnnounced } from '#core/routing-table/node.ts'
 import type { Logger } from '#io/log/logger.ts'
 import { describeError } from '#std/errors.ts'
 import { defineCall, parseTextBody, type Calls, createCallHandler } from '../../cluster/rpc/call.ts'
@@ -45,7 +45,7 @@ export class HistorySync {
   /** Called when a peer has joined or changed. */
   onNodeChanged(node: ClusterNode): void {
     const { table } = this.options
-    const isReady = node.status === 'reachable' && node.features.has('node-calls')
+    const isReady = node.status === 'reachable' && hasAnnounced(node)
     if (!isReady || node === table.localNode || this.syncedPeers.has(node.id)) return
     if (this.syncedPeers.size >= SYNC_PEERS_MAX) return
     this.syncedPeers.add(node.id)

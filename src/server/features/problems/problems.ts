@@ -6,7 +6,7 @@ import { list, object, text, time, type InferValue } from '../../admin/api/schem
 import { defineCall, createCallHandler, parseNoBody } from '../../cluster/rpc/call.ts'
 import { ADVISORY_CODES, PROBLEM_CODES, toProblemReport } from '../../base/problems/problem-list.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
-import { gather, listMissing, memberIds } from '../../cluster/rpc/gather.ts'
+import { gather, memberIds } from '../../cluster/rpc/gather.ts'
 
 /** How often the node checks for raised or cleared problems. */
 const CHECK_INTERVAL_MS = 1_000
@@ -55,9 +55,9 @@ const listProblems = operation({
   response: problemListSchema,
   respond: async ({ table, calls }: Pick<NodeServices, 'table' | 'calls'>) => {
     const nodeIds = memberIds(table)
-    const { resultsByNode, errorsByNode } = await gather(calls, nodeIds, PROBLEMS_CALL, null)
+    const { resultsByNode, missing } = await gather(calls, nodeIds, PROBLEMS_CALL, null)
     const problems = []
-    const missingNodes = listMissing(errorsByNode, 'releases before 0.4.0 list no problems')
+    const missingNodes = [...missing]
     for (const id of nodeIds.filter((node) => resultsByNode.has(node))) {
       const documents = toProblemDocuments(id, resultsByNode.get(id))
       if (documents === undefined) missingNodes.push({ id, error: 'its list is malformed' })

@@ -256,7 +256,7 @@ function checkNotTakenBack(
 ): ApiError | undefined {
   const isTakenBack =
     coversAnyProgram(manifest, takenBack) ||
-    builds.some((build) => build.isTakenBack === true && coversBuild(manifest, build))
+    builds.some((build) => build.isTakenBack && coversBuild(manifest, build))
   if (!isTakenBack) return undefined
   return new ApiError(
     'conflict',

@@ -12,10 +12,10 @@ export interface ServedBuild {
   readonly nodeId: string
   readonly version: string
   readonly files: readonly ServedFile[]
-  /** Whether a rollback statement names one of the files. Older nodes omit it. */
-  readonly isTakenBack?: boolean
-  /** Whether an operator has withdrawn the version. Older nodes omit it. */
-  readonly isWithdrawn?: boolean
+  /** Whether a rollback statement names one of the files. */
+  readonly isTakenBack: boolean
+  /** Whether an operator has withdrawn the version. */
+  readonly isWithdrawn: boolean
 }
 
 export const SERVED_BUILD_CALL = defineCall<null, ServedBuild>({
@@ -65,11 +65,11 @@ export function findOfferError(
     const remedy = 'set downloads.enabled on all nodes'
     return { state: 'not-served', text: `${node} serves no downloads`, remedy }
   }
-  if (build.isTakenBack === true) {
+  if (build.isTakenBack) {
     const text = `${node} serves a build of ${version} that was taken back`
     return { state: 'unsigned', text, remedy: TAKEN_BACK_REMEDY }
   }
-  if (build.isWithdrawn === true && signatures.length === 0) {
+  if (build.isWithdrawn && signatures.length === 0) {
     const remedy = `${TAKEN_BACK_REMEDY}, or publish a signature if it was withdrawn by mistake`
     return { state: 'unsigned', text: `${version} was withdrawn`, remedy }
   }

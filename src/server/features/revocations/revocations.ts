@@ -1,4 +1,3 @@
-import { isHashedAccountName } from '#io/auth/tokens/account.ts'
 import { formatKeyFingerprint, isKeyFingerprint } from '#io/auth/keys/key-fingerprint.ts'
 import { NO_POSTDATING } from '#io/auth/tokens/postdated-tokens.ts'
 import { revocationKey } from '#io/auth/tokens/revoked-tokens.ts'
@@ -7,7 +6,7 @@ import {
   unknownTenantError,
   withWarning,
 } from '../../admin/api/property-schemas.ts'
-import { ApiError, checkPeersSupport } from '../../admin/api/api-error.ts'
+import { ApiError } from '../../admin/api/api-error.ts'
 import { type ApiRequest, operation } from '../../admin/api/operation.ts'
 import {
   integer,
@@ -224,25 +223,17 @@ const revokeTokens = operation({
       id,
       writeResult.missing_nodes ?? [],
     )
-    const accountWarning = tenantId === '' ? findAccountWarning(context, sub) : undefined
     return {
       id,
       ...closedCounts,
-      ...withWarning(withWarning(writeResult, accountWarning), cutoff.warning),
+      ...withWarning(writeResult, cutoff.warning),
       ...(missingNodes.length > 0 && { missing_nodes: missingNodes }),
     }
   },
 })
 
-/** Older nodes store the revocation of an account name, but compare it with subjects only. */
-function findAccountWarning({ table }: RevocationContext, name = ''): string | undefined {
-  if (!isHashedAccountName(name)) return undefined
-  const error = checkPeersSupport(table, 'revokes-accounts', 'revoking by account name')
-  return error && `${error.message}, or also revoke the subject of the account's tokens`
-}
-
 function checkKeyRevocation(
-  { table, authentication }: RevocationContext,
+  { authentication }: RevocationContext,
   { isScoped, keyFingerprint }: Pick<ApiRequest, 'isScoped' | 'keyFingerprint'>,
   { key, tenantId }: { readonly key: string; readonly tenantId: string },
 ): ApiError | undefined {
@@ -265,7 +256,7 @@ function checkKeyRevocation(
       "this key signs the tokens of all tenants' enrolled agents; revoke it without a tenant",
     )
   }
-  return checkPeersSupport(table, 'revokes-keys', 'revoking a key')
+  return undefined
 }
 
 const restoreTokens = operation({

@@ -17,11 +17,8 @@ export interface ClosedCounts {
   streams: number
 }
 
-/**
- * RPC that returns how many connections the revocation with this ID has closed on a node. 0.3.0
- * nodes omit `streams`.
- */
-const CLOSED_COUNTS_CALL = defineCall<string, Partial<ClosedCounts>>({
+/** RPC that returns how many connections the revocation with this ID has closed on a node. */
+const CLOSED_COUNTS_CALL = defineCall<string, ClosedCounts>({
   name: 'revocation-ended',
   parse: parseTextBody,
   merge: sumCounts,
@@ -38,9 +35,6 @@ const TOKEN_GRACE_MS = 1_500
 /** Requests for tokens are spread out, so that the answers do not overflow the verifier's queue. */
 const TOKEN_REQUEST_INTERVAL_MS = 0.25
 const TOKEN_REQUEST_SPREAD_MS_MAX = 750
-
-const SUB_ONLY_WARNING =
-  'it runs an earlier release, which compares an address with the claim sub only'
 
 const COUNTER_BY_KIND = {
   tcp: 'tcp_connections',
@@ -130,15 +124,12 @@ export class RevokedConnections {
     const nodeIds = reachableIds(table).filter(
       (node) => !unsyncedNodes.some((unsyncedNode) => unsyncedNode.id === node),
     )
-    const { results, resultsByNode, missing } = await gather(calls, nodeIds, CLOSED_COUNTS_CALL, id)
-    const oldNodes = [...resultsByNode]
-      .filter(([, { streams }]) => streams === undefined && id.includes('@'))
-      .map(([node]) => ({ id: node, error: SUB_ONLY_WARNING }))
+    const { results, missing } = await gather(calls, nodeIds, CLOSED_COUNTS_CALL, id)
     const silentNodes = missing.map(({ id: node, error }) => ({
       id: node,
       error: `it may keep open connections: ${error}`,
     }))
-    return { ended: sumCounts(results), missing: [...unsyncedNodes, ...oldNodes, ...silentNodes] }
+    return { ended: sumCounts(results), missing: [...unsyncedNodes, ...silentNodes] }
   }
 
   /** Asks these tunnels for new tokens, and closes those that keep their withdrawn grant. */
@@ -181,9 +172,9 @@ export class RevokedConnections {
   }
 }
 
-function sumCounts(partialCounts: readonly Partial<ClosedCounts>[]): ClosedCounts {
+function sumCounts(allCounts: readonly ClosedCounts[]): ClosedCounts {
   const sumKind = (kind: keyof ClosedCounts): number =>
-    partialCounts.reduce((subtotal, counts) => subtotal + (counts[kind] ?? 0), 0)
+    allCounts.reduce((subtotal, counts) => subtotal + counts[kind], 0)
   return {
     tunnels: sumKind('tunnels'),
     tcp_connections: sumKind('tcp_connections'),

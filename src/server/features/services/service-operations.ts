@@ -14,7 +14,7 @@ import {
   WRITE_RESULT_PROPERTIES,
 } from '../../admin/api/property-schemas.ts'
 import { checkTenantQuota, type TenantBinding } from '../../admin/api/scoped-access.ts'
-import { ApiError, checkPeersSupport, invalidRequestError } from '../../admin/api/api-error.ts'
+import { ApiError, invalidRequestError } from '../../admin/api/api-error.ts'
 import { operation } from '../../admin/api/operation.ts'
 import {
   flag,
@@ -38,7 +38,6 @@ import { findMissingTenantWarning } from './missing-tenant-warning.ts'
 import {
   getHostSetting,
   HTTPS_MARKER,
-  needsHttp,
   getProtocol,
   SERVICE,
   type Service,
@@ -322,11 +321,7 @@ function validateService(
       `a network has at most ${SERVICES_PER_NETWORK_MAX} services`,
     )
   }
-  // An older node would ignore `host`, and would treat an https service as offline.
-  const versionError = needsHttp(value)
-    ? checkPeersSupport(table, 'services', 'services with the protocol https or a host')
-    : undefined
-  return versionError ?? value
+  return value
 }
 
 /** Converts the settings to a record, or returns a validation error. */

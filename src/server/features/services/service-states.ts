@@ -48,10 +48,7 @@ export class ServiceStates {
     const { table, calls } = this.node
     const getServingNodes = (key: RouteKey) =>
       table.getServingNodes(table.networkByService.get(key) ?? key)
-    const nodeIds = routeKeys
-      .flatMap(getServingNodes)
-      .filter(({ features }) => features.has('services'))
-      .map(({ id }) => id)
+    const nodeIds = routeKeys.flatMap(getServingNodes).map(({ id }) => id)
     const { results } = await gather(calls, [...new Set(nodeIds)], PROBE_CALL, routeKeys)
     const causesByKey = new Map<RouteKey, string[]>()
     for (const [key, cause] of results.flat())
@@ -59,12 +56,8 @@ export class ServiceStates {
     return (routeKey) => {
       const causes = causesByKey.get(routeKey) ?? []
       const cause = causes.find((text) => text !== '')
-      // Older nodes do not support probes, so a service with an upstream on such a node is assumed
-      // to be reachable.
       const servingNodes = table.getServingNodes(routeKey)
-      const isReachable =
-        causes.includes('') || servingNodes.some(({ features }) => !features.has('services'))
-      if (isReachable && servingNodes.length > 0) return { state: 'online', cause }
+      if (causes.includes('') && servingNodes.length > 0) return { state: 'online', cause }
       const agentState = servingNodes.length > 0 ? 'is not responding' : 'is not connected'
       return { state: 'offline', cause: cause ?? `the network agent ${agentState}` }
     }

@@ -1,7 +1,6 @@
 import { tenantCutoffKey } from '#io/auth/tokens/revoked-tokens.ts'
 import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
 import { shapeValidator } from '#std/shape.ts'
-import { checkPeersSupport } from '../../admin/api/api-error.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
 import { chooseCutoff, gatherPostdating, REVOCATION } from '../../admin/api/token-cutoffs.ts'
 import { coversPattern } from '../../ingress/balancing/endpoint-pattern.ts'
@@ -128,7 +127,7 @@ export class TenantDeletions {
   }
 
   private describeLeftovers(id: string): string[] {
-    const { accessRules, records, table, authentication } = this.node
+    const { accessRules, records, authentication } = this.node
     const validFromMs = nextIssueTimeMs(authentication.revokedTokens.getTenantCutoffMs(id))
     const rules = accessRules.explicitRules.filter(
       ({ tenant }) => tenant !== '' && coversPattern(tenant, id),
@@ -140,7 +139,6 @@ export class TenantDeletions {
     const remainingRecords = records
       .listRemainingRecords(id)
       .map(({ kind, key }) => `${kind} ${displayName(key)}`)
-    const versionError = checkPeersSupport(table, 'tenant-cutoffs', 'reusing a tenant ID')
     return [
       `a deleted tenant had the ID ${JSON.stringify(id)}, so tokens that your keys sign for it ` +
         `need an "iat" of ${formatTimestamp(validFromMs)} or later`,
@@ -151,7 +149,6 @@ export class TenantDeletions {
       ...listNames('these access rules also apply to the new tenant', numberRules(false)),
       ...listNames('these blocks and revocations still apply', remainingRecords),
       ...this.describeRemainingAccess(id),
-      ...(versionError ? [`the old tokens and rules still work: ${versionError.message}`] : []),
     ]
   }
 }

@@ -13,7 +13,7 @@ import { loadValue } from '#io/config/read/load-config.ts'
 import { oncePerMicrotask } from '#io/net/loop/once-per-microtask.ts'
 import { shapeValidator } from '#std/shape.ts'
 import { unknownTenantError } from '../../admin/api/property-schemas.ts'
-import { ApiError, checkPeersSupport } from '../../admin/api/api-error.ts'
+import { ApiError } from '../../admin/api/api-error.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
 import { unscopedTokenRequired } from '../../admin/api/scoped-access.ts'
 import type { WriteResult } from '../../state/records/record-backend.ts'
@@ -191,10 +191,8 @@ class TenantRecords {
   }
 
   async delete(id: string, isScoped: boolean, issuedBeforeMs: number): WriteOutcome {
-    const { records, tenants, table } = this.node
+    const { records, tenants } = this.node
     if (tenants.isFromFile(id)) return configuredTenantError(id)
-    const versionError = checkPeersSupport(table, 'later-tenant-cutoffs', 'issued_before')
-    if (issuedBeforeMs > 0 && versionError !== undefined) return versionError
     // Delete the tenant record first, which revokes all access. If a later write fails, a retry
     // completes the deletion.
     const deleteResult = isScoped
@@ -233,10 +231,6 @@ class TenantRecords {
     if (validationError !== undefined) return new ApiError('invalid-request', validationError)
     if (getTenantDomains(tenant).some((name) => this.node.shareDomain.contains(name)))
       return new ApiError('invalid-request', 'a tenant cannot have a domain within sharing.domain')
-    const versionError = isAuthEnabled(tenant.auth)
-      ? undefined
-      : checkPeersSupport(this.node.table, 'keyless-tenants', 'tenants without keys')
-    if (versionError !== undefined) return versionError
     const domain = this.findTakenDomain(tenant)
     if (domain === undefined) return undefined
     return new ApiError('already-exists', `the domain ${domain} already belongs to another tenant`)

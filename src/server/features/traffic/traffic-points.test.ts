@@ -1,13 +1,14 @@
 import { expect, test } from 'vitest'
-import { STEP_MS, sumErrors, sumOutcomes, buildPoints, quantile } from './traffic-points.ts'
+import { STEP_MS, sumErrors, buildPoints, quantile } from './traffic-points.ts'
 
 const latency = [8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]
 const errors = { no_upstreams: 1, client_closed: 3 }
 const statuses = { '2xx': 4, '5xx': 2 }
+const outcomes = { succeeded: 4, service_error: 2, no_agent: 1, cancelled: 3 }
 
 test('buildPoints: a data point sums the counts of all nodes for its time interval', () => {
-  const one = { step: 200, latency, errors, statuses, retries: 5, limited: 6 }
-  const two = { ...one, errors: { invented_later: 1 }, statuses: undefined }
+  const one = { step: 200, latency, errors, statuses, outcomes, retries: 5, limited: 6 }
+  const two = { ...one, errors: { invented_later: 1 }, statuses: {}, outcomes: { succeeded: 9 } }
   const points = buildPoints([one, two], { firstStep: 196, lastStep: 201 })
   expect(points).toHaveLength(6)
   expect(points.at(-2)).toEqual({
@@ -23,17 +24,6 @@ test('buildPoints: a data point sums the counts of all nodes for its time interv
   })
   expect(points.at(-1)).toMatchObject({ requests: 0, errors: 0, p50_ms: undefined })
   expect(sumErrors([one, two])).toEqual({ no_upstreams: 1, client_closed: 3, invented_later: 1 })
-})
-
-test('sumOutcomes: derives outcomes only for the reports of older nodes', () => {
-  const old = { latency, errors: { refused: 3, timeout: 1 }, statuses }
-  expect(sumOutcomes([old, { ...old, outcomes: { rate_limited: 10 } }])).toEqual({
-    succeeded: 4,
-    service_error: 2,
-    service_unreachable: 1,
-    denied: 3,
-    rate_limited: 10,
-  })
 })
 
 test.each([

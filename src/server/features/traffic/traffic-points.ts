@@ -1,7 +1,6 @@
 import type { RouteKey } from '#core/routing-table/route-key.ts'
 import { LATENCY_BUCKETS } from '#io/metrics/histogram.ts'
-import { ERROR_CAUSES } from '#io/net/http/local-reply.ts'
-import { classifyOutcome, type OutcomeCounts } from '../../proxy/request-outcome.ts'
+import type { OutcomeCounts } from '../../proxy/request-outcome.ts'
 import { type TrafficPointDocument, WINDOW_MINUTES_MAX } from './traffic-operations.ts'
 
 /** The length of one interval (step). Steps are numbered from the Unix epoch on all nodes. */
@@ -25,10 +24,9 @@ export interface StepReport {
   /** The latency histogram: request counts per LATENCY_BUCKETS bucket. */
   readonly latency: readonly number[]
   readonly errors: Readonly<Record<string, number>>
-  /** Complete responses from services, by status class. Omitted by 0.2.0 nodes. */
-  readonly statuses?: Readonly<Record<string, number>>
-  /** Omitted by nodes up to 0.4.0. */
-  readonly outcomes?: OutcomeCounts
+  /** Complete responses from services, by status class. */
+  readonly statuses: Readonly<Record<string, number>>
+  readonly outcomes: OutcomeCounts
   readonly retries: number
   readonly limited: number
 }
@@ -72,23 +70,11 @@ export function sumErrors(reports: readonly Pick<StepReport, 'errors'>[]): Recor
 export function sumStatuses(
   reports: readonly Pick<StepReport, 'statuses'>[],
 ): Record<string, number> {
-  return sumByName(reports.map(({ statuses = {} }) => statuses))
+  return sumByName(reports.map(({ statuses }) => statuses))
 }
 
 export function sumOutcomes(reports: readonly StepReport[]): OutcomeCounts {
-  return sumByName(reports.map((report) => report.outcomes ?? deriveOutcomes(report)))
-}
-
-/** Derives an older node's outcomes. Its rate-limited requests cannot be told from denied ones. */
-function deriveOutcomes({ latency, errors, statuses }: StepReport): OutcomeCounts {
-  const serviceErrors = statuses?.['5xx'] ?? 0
-  const succeeded = sum(latency) - sum(Object.values(errors)) - serviceErrors
-  return sumByName([
-    { succeeded, service_error: serviceErrors },
-    ...ERROR_CAUSES.map((cause) => ({
-      [classifyOutcome({ status: 0, cause })]: errors[cause] ?? 0,
-    })),
-  ])
+  return sumByName(reports.map(({ outcomes }) => outcomes))
 }
 
 /** Sums counts by name, omitting zeros. */
@@ -107,7 +93,12 @@ export function sumByEndpoint(reports: readonly EndpointErrors[]): EndpointError
   const errorsByEndpoint = new Map<RouteKey, EndpointErrors>()
   for (const report of reports) {
     const { routeKey } = report
-    const mergedErrors = errorsByEndpoint.get(routeKey) ?? { routeKey, requests: 0, errors: {} }
+    const mergedErrors = errorsByEndpoint.get(routeKey) ?? {
+      routeKey,
+      requests: 0,
+      errors: {},
+      statuses: {},
+    }
     const requests = mergedErrors.requests + report.requests
     const reportsToMerge = [mergedErrors, report]
     errorsByEndpoint.set(routeKey, {

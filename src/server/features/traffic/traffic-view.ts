@@ -198,7 +198,7 @@ export class TrafficView implements TrafficReader {
     }
   }
 
-  /** Finds the traffic since `firstMs` that no reachable node has. Older releases report none. */
+  /** Finds the traffic since `firstMs` that no reachable node has. */
   private async fetchGaps(
     firstMs: number,
     onlyNodeId: string | undefined,
@@ -226,7 +226,6 @@ export class TrafficView implements TrafficReader {
     })
   }
 
-  /** Older releases reject this call, which does not make them missing nodes. */
   private async fetchHealth(
     nodeIds: readonly string[],
     routeKey: RouteKey | null,
@@ -261,7 +260,7 @@ export class TrafficView implements TrafficReader {
     return { ...report, errors: Object.fromEntries(errors) }
   }
 
-  /** Fetches the failing endpoints from the given nodes. Older releases do not report any. */
+  /** Fetches the failing endpoints from the given nodes. */
   private async fetchFailingEndpoints(
     nodeIds: readonly string[],
   ): Promise<TrafficDocument['failing']> {
@@ -299,7 +298,7 @@ export const traffic = defineFeature({
   build: (node, primary) => new TrafficView(node, primary?.nodeOrder),
 })
 
-function toEndpointDocument({ routeKey, requests, errors, statuses = {} }: EndpointErrors) {
+function toEndpointDocument({ routeKey, requests, errors, statuses }: EndpointErrors) {
   const { tenantId, endpointId } = splitRouteKey(routeKey)
   return { endpoint_id: endpointId, tenant_id: tenantId, requests, errors, statuses }
 }

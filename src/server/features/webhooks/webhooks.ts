@@ -69,7 +69,6 @@ export class Webhooks {
       lists: [
         {
           name: 'webhook-settled-ids',
-          isOptional: true,
           items: (key) => this.webhooks.get(key)?.queue.settledIds(),
           merge: (ids, key) => this.onSettledByPeer(ids, key),
         },

@@ -38,7 +38,7 @@ test("ClientResumes: limits one caller's resumes, without affecting others", asy
   expect(await resume('eve')).toHaveProperty('stream')
 })
 
-test("ClientResumes: a binding covers the service's target, unless an older node made it", async () => {
+test("ClientResumes: a binding covers the service's target, unless a 1.2.x node made it without one", async () => {
   let offered
   const { resume } = createResumes(async (_routeKey, { request: { binding } }) =>
     binding === (offered ??= binding) ? { stream: {} } : { refused: 'denied' },

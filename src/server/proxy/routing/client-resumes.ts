@@ -140,7 +140,7 @@ export class ClientResumes {
       router.findPath(routeKey, { request: { ...attempt, binding }, clientIp, rate, signal })
     const { request, destination } = buildBindings(check)
     let result = await find(destination ?? request)
-    // The connection may have been opened while the cluster had older nodes.
+    // A 1.2.x node opens unbound connections while a peer has not announced itself.
     if (destination !== undefined && isDenied(result)) result = await find(request)
     if (isDenied(result)) this.onDenied(routeKey, clientIp, attempt)
     if ('refused' in result) return result

@@ -107,25 +107,14 @@ test('PinRouter: requests stay on the pinned tunnel, and the client connection c
   expect([late.abandon(), ends]).toEqual([true, [false, true]])
 })
 
-test('PinRouter: prefers nodes that support connection pinning and sends them the connection ID', () => {
+test('PinRouter: pins a connection to another node, and sends that node the connection ID', () => {
   const { ask, node, client, relayed } = world()
-  node('old', 'avoid-node')
   node('new', 'connection-id')
   const pinning = new PinnedRequest(asRouteKey('e'), client)
   ask(pinning)
   pinning.onStarted()
   expect(relayed).toEqual([['new', { step: 'first', connectionId: ID }]])
   expect(client.getPin(asRouteKey('e'))).toEqual({ kind: 'node', nodeId: 'new' })
-})
-
-test('PinRouter: relays an NTLM or Negotiate request to a node on an older release without pinning it', () => {
-  const { ask, node, client, relayed } = world()
-  node('old', 'avoid-node')
-  const pinning = new PinnedRequest(asRouteKey('e'), client)
-  ask(pinning)
-  pinning.onStarted()
-  expect(relayed).toEqual([['old', undefined]])
-  expect(client.getPin(asRouteKey('e'))).toBeUndefined()
 })
 
 test('PinRouter: a connection pinned to a node is never routed elsewhere', () => {

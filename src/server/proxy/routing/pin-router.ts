@@ -82,25 +82,13 @@ export class PinRouter {
     return tunnel
   }
 
-  /**
-   * Picks another node for a connection that is not pinned yet. Older nodes without the
-   * `connection-id` feature are used only as a last resort, and give each login a separate
-   * connection.
-   */
+  /** Picks another node for a connection that is not pinned yet. */
   private pickNode(search: UpstreamSearch, pinning: PinnedRequest): Upstream | undefined {
     const { table, relay } = this.options
-    const { routeKey, triedNodes } = search
-    const lacksPinning = ({ features }: ClusterNode): boolean => !features.has('connection-id')
-    const legacyNodes = table.getCandidates(routeKey).filter(lacksPinning)
-    const excludedNodeIds = new Set([...triedNodes, ...legacyNodes.map(({ id }) => id)])
-    const nowMs = performance.now()
-    const node = table.chooseNode(routeKey, nowMs, { ...search, triedNodes: excludedNodeIds })
-    if (node !== undefined) {
-      pinning.pendingPin = { kind: 'node', nodeId: node.id }
-      return relay(node, search, toRelayedPin(pinning, 'first'))
-    }
-    const legacyNode = table.chooseNode(routeKey, nowMs, search)
-    return legacyNode === undefined ? undefined : relay(legacyNode, search, undefined)
+    const node = table.chooseNode(search.routeKey, performance.now(), search)
+    if (node === undefined) return undefined
+    pinning.pendingPin = { kind: 'node', nodeId: node.id }
+    return relay(node, search, toRelayedPin(pinning, 'first'))
   }
 }
 

@@ -73,7 +73,7 @@ export class Resumption {
     const { timeoutMs } = this
     if (timeoutMs === 0) return undefined
     const { request, destination } = buildBindings(check)
-    const binding = destination !== undefined && this.canBindDestinations ? destination : request
+    const binding = destination ?? request
     return { binding, client: hashClient(check.clientAddress, check.request), timeoutMs }
   }
 
@@ -111,17 +111,6 @@ export class Resumption {
    */
   findNetwork(routeKey: RouteKey): RouteKey {
     return this.table.networkByService.get(routeKey) ?? routeKey
-  }
-
-  /** A connection must be able to resume through any node, also during a rolling upgrade. */
-  private get canBindDestinations(): boolean {
-    const { table } = this
-    return [...table.nodes()].every(
-      (node) =>
-        node === table.localNode ||
-        node.status === 'left' ||
-        node.features.has('binds-destinations'),
-    )
   }
 }
 

@@ -129,15 +129,12 @@ test("Router: drops a departed node's series, but keeps its requests in the tota
   expect(router.relayedCount).toBe(1)
 })
 
-test.each([
-  ['relays-traces', true],
-  ['', false],
-])('Router: a node with the features "%s" is sent the trace context: %s', (is, told) => {
+test('Router: a relayed request carries its trace context', () => {
   const { router, join, relayed } = world()
-  join('n2', 1, is)
+  join('n2', 1)
   const attemptContext = { traceId: 'a'.repeat(32), spanId: 'b'.repeat(16) }
   router.pick({ ...search(), trace: { attemptContext } })
-  expect(relayed[0]?.preamble.trace).toEqual(told ? attemptContext : undefined)
+  expect(relayed[0]?.preamble.trace).toEqual(attemptContext)
 })
 
 test('Router: picks the node with the fewest in-flight requests per upstream', () => {

@@ -12,11 +12,7 @@ import type { Upstream, UpstreamSearch } from '../../base/upstreams/upstream.ts'
 import { EndpointHolds, type HoldOptions } from './endpoint-holds.ts'
 import { type BalancedSearch, ListenerRouter } from './listener-router.ts'
 import { PinRouter } from './pin-router.ts'
-import {
-  CALLER_VERSION,
-  type RelayedPin,
-  type RelayPreamble,
-} from '../../cluster/relay/preamble.ts'
+import { type RelayedPin, type RelayPreamble } from '../../cluster/relay/preamble.ts'
 import type { RelaySessions } from '../../cluster/relay/relay-sessions.ts'
 import type { ServiceUnreachableCallback } from '../../cluster/relay/relay-upstream.ts'
 import type { ResumeRefusal } from '#io/mux/resume/listener-searches.ts'
@@ -35,12 +31,6 @@ export interface RouterOptions {
   /** How long to hold a request for an endpoint that has just lost its upstreams. */
   readonly holdMs: number
 }
-
-/**
- * A placeholder for a node whose version is too old to handle the request. It never opens a stream,
- * so another node is picked.
- */
-const UNUSABLE_UPSTREAM: Upstream = { canOpenStream: false, nodeId: '', open: () => undefined }
 
 /**
  * Finds an upstream for a request: a local tunnel that keeps up, or else a node that has one.
@@ -180,7 +170,6 @@ export class Router {
     } as const
     const owners = this.table
       .getCandidates(routeKey)
-      .filter(({ features }) => features.has('resumes'))
       .map((node) => this.relays.createUpstream(node, preamble, () => {}))
     return racePaths([...this.registry.getUpstreams(routeKey), ...owners], race)
   }
@@ -215,28 +204,24 @@ export class Router {
     routing: Pick<RelayPreamble, 'pinning' | 'listenerId'>,
     onServiceUnreachable: ServiceUnreachableCallback,
   ): Upstream {
-    const { routeKey, kind, trace: requestTrace, proxyHeader: header } = search
-    const { clientIp: clientAddress } = search
+    const { routeKey, kind, proxyHeader, verifiedCaller } = search
     const hasTarget = search.targetHeader !== undefined
-    if (hasTarget && !node.features.has('targets')) return UNUSABLE_UPSTREAM
     if (!node.isWorker) {
       this.relayedCount += 1
       this.remoteRequestCounters.withLabels(node.id).inc()
     }
-    const isTraced = requestTrace !== undefined && node.features.has('relays-traces')
-    const trace = isTraced ? requestTrace.attemptContext : undefined
-    const proxyHeader = node.features.has('proxy-headers') ? header : undefined
-    const hasLateTrailers = search.hasLateTrailers === true && node.features.has('late-trailers')
-    const pathRequest = node.features.has('resumes') ? search.resumeOffer : undefined
-    const negotiatedOptions = { trace, proxyHeader, hasLateTrailers, hasTarget, pathRequest }
     const preamble = {
       routeKey,
-      clientAddress,
+      clientAddress: search.clientIp,
       kind,
       tenantId: '',
-      verifiedCaller: node.relayVersion >= CALLER_VERSION ? search.verifiedCaller : undefined,
+      verifiedCaller,
+      trace: search.trace?.attemptContext,
+      proxyHeader,
+      hasLateTrailers: search.hasLateTrailers === true,
+      hasTarget,
+      pathRequest: search.resumeOffer,
       ...routing,
-      ...negotiatedOptions,
     }
     // For a network endpoint, one unreachable target is not a service failure: other targets may
     // still be reachable.

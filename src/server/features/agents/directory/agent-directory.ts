@@ -1,3 +1,4 @@
+import { hasAnnounced } from '#core/routing-table/node.ts'
 import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
 import { describeError } from '#std/errors.ts'
 import { isReservedName } from '#std/reserved-name.ts'
@@ -198,7 +199,7 @@ class AgentDirectory implements AgentLookup {
   }
 
   private onUpdateFailure(row: AgentRow): void {
-    if (this.primary?.nodeOrder.findOldestWithFeature('update-status') !== this.node.nodeId) return
+    if (this.primary?.nodeOrder.coordinatorId !== this.node.nodeId) return
     const device = toFailedDevice(row)
     if (device !== undefined) for (const listener of this.failureListeners) listener(device)
   }
@@ -222,10 +223,7 @@ class AgentDirectory implements AgentLookup {
       if (!this.isRunning) return
       await this.refreshFromFeeds()
       await this.findDuplicates()
-      if (
-        this.hasEnrolledAgents &&
-        this.primary?.nodeOrder.findOldestWithFeature('takes-records') === nodeId
-      ) {
+      if (this.hasEnrolledAgents && this.primary?.nodeOrder.coordinatorId === nodeId) {
         await this.save()
       }
     }
@@ -236,12 +234,9 @@ class AgentDirectory implements AgentLookup {
     const { nodeId, table } = this.node
     const missingIds = new Set(this.feedReader.missingNodes.map(({ id }) => id))
     const nodeIds = Array.from(table.nodes())
-      .filter(({ status, features }) => status === 'reachable' && features.has('copies'))
+      .filter((node) => node.status === 'reachable' && hasAnnounced(node))
       .flatMap(({ id }) => (missingIds.has(id) ? [] : id))
-    await this.duplicateDetector.check(
-      nodeIds,
-      this.primary?.nodeOrder.findOldestWithFeature('copies') === nodeId,
-    )
+    await this.duplicateDetector.check(nodeIds, this.primary?.nodeOrder.coordinatorId === nodeId)
   }
 
   private async refreshFromFeeds(waitMs = READ_TIMEOUT_MS): Promise<void> {

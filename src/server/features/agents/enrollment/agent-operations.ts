@@ -1,6 +1,6 @@
 import { DAY_MS } from '#std/duration.ts'
 import { WRITE_RESULT_PROPERTIES } from '../../../admin/api/property-schemas.ts'
-import { ApiError, checkPeersSupport } from '../../../admin/api/api-error.ts'
+import { ApiError } from '../../../admin/api/api-error.ts'
 import { operation } from '../../../admin/api/operation.ts'
 import {
   list,
@@ -224,8 +224,6 @@ async function applyChange(
   ]
   const validationError = validateAgentAttributes({ ...changes, listen: patterns }, name.tenantId)
   if (validationError !== undefined) return validationError
-  const versionError = checkPeersSupport(node.table, 'changes-agents', 'updating devices')
-  if (versionError !== undefined) return versionError
   const { swap } = await records.beginCompareAndSet(AGENT_CHANGE_RECORD, key)
   const agent = getAgentRecord(records, key)
   if (agent === undefined) return notEnrolledError(key)

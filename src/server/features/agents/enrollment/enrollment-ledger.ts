@@ -5,7 +5,7 @@ import { gather, reachableIds } from '../../../cluster/rpc/gather.ts'
 import { deriveEventId } from '../../../base/events/event-bus.ts'
 import { defineRecordKind } from '../../../state/records/record-kind.ts'
 import { RecordError } from '../../../state/records/store/record-set.ts'
-import type { NodeServices, PrimaryServices } from '../../feature.ts'
+import type { NodeServices } from '../../feature.ts'
 import {
   AGENT_RECORD,
   agentKey,
@@ -112,14 +112,12 @@ type EnrollmentDecision = Admission | EnrollmentRejection | undefined
  */
 export class EnrollmentLedger {
   private readonly node: NodeServices
-  private readonly primary: PrimaryServices
   private readonly agentIndex: AgentIndex
   private readonly servedEndpoints: ServedEndpoints
   private readonly waitingList: WaitingList
 
-  constructor(node: NodeServices, primary: PrimaryServices, agentIndex: AgentIndex) {
+  constructor(node: NodeServices, agentIndex: AgentIndex) {
     this.node = node
-    this.primary = primary
     this.agentIndex = agentIndex
     this.servedEndpoints = new ServedEndpoints(node.table, agentIndex)
     this.waitingList = new WaitingList(node)

@@ -12,7 +12,7 @@ import {
   withWarning,
   WRITE_RESULT_PROPERTIES,
 } from '../../../admin/api/property-schemas.ts'
-import { ApiError, checkPeersSupport, invalidDurationError } from '../../../admin/api/api-error.ts'
+import { ApiError, invalidDurationError } from '../../../admin/api/api-error.ts'
 import { operation } from '../../../admin/api/operation.ts'
 import {
   flag,
@@ -212,30 +212,22 @@ const createJoinKey = operation({
     }
     const validationError = validateJoinKey(value)
     if (validationError !== undefined) return validationError
-    const worksOnOlderNodes = sharedPatterns.length === 0 && reenrollPolicy === 'never'
     const preconditionError =
       checkPreconditions(context.node, tenantId) ??
       checkTenantQuota(request, 'join keys', () =>
         context.node.records.list(JOIN_KEY).map((record) => record.value.tenantId),
-      ) ??
-      (worksOnOlderNodes
-        ? undefined
-        : checkPeersSupport(
-            context.node.table,
-            'changes-agents',
-            'the join key options shared and reenroll',
-          ))
+      )
     if (preconditionError !== undefined) return preconditionError
     return { key, ...toJoinKeyDocument(value, 0), ...(await storeJoinKey(context, value)) }
   },
 })
 
 async function storeJoinKey(context: JoinKeyContext, key: JoinKey) {
-  const { records, table } = context.node
+  const { records } = context.node
   await context.rotate()
   const retainUntilMs = key.endsAtMs + EXPIRED_RETENTION_MS
   const result = await records.put(JOIN_KEY, joinKeyId(key.hash), key, retainUntilMs)
-  return withWarning(result, findJoinKeyWarning(key, context.agentIndex, table))
+  return withWarning(result, findJoinKeyWarning(key, context.agentIndex))
 }
 
 const deleteJoinKey = operation({

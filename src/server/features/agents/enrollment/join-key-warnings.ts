@@ -1,6 +1,4 @@
 import { shellQuote } from '#std/shell-quote.ts'
-import { checkPeersSupport } from '../../../admin/api/api-error.ts'
-import type { NodeServices } from '../../feature.ts'
 import { agentKey } from '../agent-record.ts'
 import { buildAgentRecord } from './admission.ts'
 import type { AgentIndex } from './agent-index.ts'
@@ -11,11 +9,7 @@ const FREE_ENDPOINT_HINT =
   'choose another endpoint, or free this one with "piko device update" or "piko device delete"'
 
 /** Explains why every enrollment with a new join key would be refused, if that is the case. */
-export function findJoinKeyWarning(
-  joinKey: JoinKey,
-  agentIndex: AgentIndex,
-  table: NodeServices['table'],
-): string | undefined {
+export function findJoinKeyWarning(joinKey: JoinKey, agentIndex: AgentIndex): string | undefined {
   const { tenantId, names, shared = [] } = joinKey
   const key = agentKey({ tenantId, name: names })
   const existing = agentIndex.get(key)
@@ -30,15 +24,10 @@ export function findJoinKeyWarning(
   const listen = joinKey.listen.filter((item) => !names.endsWith('*') || !item.includes('{name}'))
   const agent = buildAgentRecord({ ...joinKey, listen }, { name: names, publicKey: '' }, 0)
   const overlap = agentIndex.findEndpointOverlap({ key, agent })
-  if (overlap !== undefined) {
-    const replicas = shared.includes(overlap) ? agentIndex.listReplicas(key, overlap) : []
-    const reason = describeOverlap(replicas.filter((replica) => replica.tenantId === tenantId))
-    return `this key cannot enroll new devices, because ${JSON.stringify(overlap)} ${reason}`
-  }
-  const addsReplicas = shared.some((pattern) => agentIndex.listReplicas(key, pattern).length > 0)
-  return addsReplicas && checkPeersSupport(table, 'adds-replicas', 'replicas')
-    ? 'nodes older than 0.6.0 refuse to add replicas with a second key; upgrade all nodes first'
-    : undefined
+  if (overlap === undefined) return undefined
+  const replicas = shared.includes(overlap) ? agentIndex.listReplicas(key, overlap) : []
+  const reason = describeOverlap(replicas.filter((replica) => replica.tenantId === tenantId))
+  return `this key cannot enroll new devices, because ${JSON.stringify(overlap)} ${reason}`
 }
 
 function describeOverlap(replicas: readonly Replica[]): string {

@@ -104,7 +104,7 @@ export class Registrar {
     this.node = node
     this.primary = primary
     this.agentIndex = agentIndex
-    this.ledger = new EnrollmentLedger(node, primary, agentIndex)
+    this.ledger = new EnrollmentLedger(node, agentIndex)
     this.handlers = [
       createCallHandler(ENROLL_CALL, async (request) => {
         const outcome = await this.route(request)

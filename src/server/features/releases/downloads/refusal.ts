@@ -4,9 +4,8 @@ import { type ServedBuild, TAKEN_BACK_REMEDY } from '../served-build.ts'
 /** Returns the reason and the remedy if nobody may install the build that this node serves. */
 export function findRefusal(build: ServedBuild): string | undefined {
   const subject = `this server offers Piko ${build.version}, which was`
-  if (build.isTakenBack === true)
-    return `${subject} taken back. Its operator must ${TAKEN_BACK_REMEDY}.`
-  if (build.isWithdrawn !== true) return undefined
+  if (build.isTakenBack) return `${subject} taken back. Its operator must ${TAKEN_BACK_REMEDY}.`
+  if (!build.isWithdrawn) return undefined
   return (
     `${subject} withdrawn. Its operator must ${TAKEN_BACK_REMEDY}, or publish a signature for ` +
     'this one with "piko release publish".'
