@@ -1,16 +1,19 @@
 import { writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { releases } from '../releases/releases.ts'
 import { signToken } from '../support/auth/token-keys.ts'
 import { dialPort, ENDPOINT, settingsFile } from '../support/piko/piko.ts'
-import { buildRelease, whyNoPreviousRelease } from '../support/piko/previous-release.ts'
+import {
+  buildRelease,
+  PREVIOUS_RELEASES,
+  whyNoPreviousRelease,
+} from '../support/piko/previous-release.ts'
 import { RunningProgram } from '../support/piko/running-program.ts'
 import { expectEcho, NEW_KEY, OLD_KEY, startTenantFixture } from '../support/piko/tenant-fixture.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 skipTestsIf(whyNoPreviousRelease())
 
-test.each(releases().filter(({ version }) => ['0.5.0', '0.6.0'].includes(version)))(
+test.each(PREVIOUS_RELEASES)(
   'with a $version forward and agent, only the connection with a new token survives a key removal',
   async ({ commit }) => {
     const build = await buildRelease(commit)

@@ -10,7 +10,7 @@ function createPath() {
     sendPing: () => events.push('ping'),
     close: (code) => events.push(`close ${code}`),
   }
-  const path = new WebSocketPath(transport, { timer: { add: () => () => {} }, timeoutMs: 20_000 })
+  const path = new WebSocketPath(transport, { timer: { add: () => () => {} } })
   path.attach({
     data() {},
     onUnresponsive: () => events.push('unresponsive'),
@@ -19,7 +19,7 @@ function createPath() {
   return { path, transport, events }
 }
 
-test('WebSocketPath: a silent peer is pinged, then reported, then given up', () => {
+test('WebSocketPath: a silent peer is pinged, then reported', () => {
   const { path, events } = createPath()
   const eventsBySecond = {}
   for (let second = 1; second <= 60; second++) {
@@ -29,7 +29,6 @@ test('WebSocketPath: a silent peer is pinged, then reported, then given up', () 
   expect(eventsBySecond).toEqual({
     4: ['ping'],
     8: ['unresponsive'],
-    28: ['close 4244', 'reset 116'],
   })
 })
 

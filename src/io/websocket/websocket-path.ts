@@ -1,13 +1,10 @@
 import type { CoarseTimer } from '../net/loop/coarse-timer.ts'
-import { ABORT_REASONS } from '#core/resume/abort-reason.ts'
 import { YamuxError } from '#core/yamux/errors.ts'
 import type { MessageTransport } from './message-transport.ts'
 import { WebSocketStream } from './tcp-stream.ts'
 
 export interface WebSocketPathOptions {
   readonly timer: CoarseTimer
-  /** If set, the connection is aborted once the peer has been unresponsive for this long. */
-  readonly timeoutMs?: number
   readonly flooded?: () => void
 }
 
@@ -26,17 +23,12 @@ export class WebSocketPath extends WebSocketStream {
   override isResumePath = true
   private readonly batch: Uint8Array[] = []
   private batchBytes = 0
-  private readonly timeoutMs: number
   private readonly stopTicking: () => void
   private lastReceivedBytes = 0
   private silentS = 0
 
-  constructor(
-    transport: MessageTransport,
-    { timer, timeoutMs = Infinity, flooded = () => {} }: WebSocketPathOptions,
-  ) {
+  constructor(transport: MessageTransport, { timer, flooded = () => {} }: WebSocketPathOptions) {
     super(transport, { supportsHalfClose: true, flooded })
-    this.timeoutMs = timeoutMs
     this.stopTicking = timer.add(this)
     transport.enableIdlePings?.(PING_INTERVAL_MS)
   }
@@ -50,7 +42,6 @@ export class WebSocketPath extends WebSocketStream {
     this.lastReceivedBytes = receivedBytes ?? 0
     if (this.silentS === SILENCE_S.ping) this.transport.sendPing?.()
     if (this.silentS === SILENCE_S.unresponsive) this.markUnresponsive()
-    if ((this.silentS - SILENCE_S.unresponsive) * 1_000 >= this.timeoutMs) this.abortSilent()
   }
 
   reportUnresponsive(): void {
@@ -78,13 +69,6 @@ export class WebSocketPath extends WebSocketStream {
 
   private markUnresponsive(): void {
     if (!this.isClosed) this.handler?.onUnresponsive?.(new YamuxError('keep-alive-timeout'))
-  }
-
-  /** An older agent is not told of the silence, and so would never time out. */
-  private abortSilent(): void {
-    const { resetCode } = ABORT_REASONS['timed-out']
-    this.reset(undefined, resetCode)
-    this.handler?.reset(new YamuxError('reset', undefined, { resetCode }))
   }
 
   private readonly flush = (): void => {

@@ -1,3 +1,4 @@
+import { ABORT_REASONS } from '#core/resume/abort-reason.ts'
 import type { RouteKey } from '#core/routing-table/route-key.ts'
 import type { ResumeRefusal, Searcher } from '#io/mux/resume/listener-searches.ts'
 import {
@@ -6,7 +7,6 @@ import {
   type ResumeAttempt,
 } from '#io/mux/resume/path-request.ts'
 import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
-import { ABORT_REASONS } from '#core/resume/abort-reason.ts'
 import { BoundedMap, BoundedSet } from '#std/bounded-map.ts'
 import { clientNetwork } from '#std/client-network.ts'
 import { bucketDebtMs, chargeBucket } from '#std/token-bucket.ts'
@@ -37,16 +37,14 @@ type AuthorizedCaller = Pick<AccessCheck, 'clientAddress' | 'request' | 'routeKe
  * - `authorized`: the client may resume with its token.
  * - `reauthenticating`: its key was removed, and it has a grace period to show another token.
  * - `cancelling`: the node asks the agent to end the connection.
- * - `aborting`: the same after a key was removed, which also ends it at a 0.5.0 agent.
  */
-type AccessState = 'authorized' | 'reauthenticating' | 'cancelling' | 'aborting'
+type AccessState = 'authorized' | 'reauthenticating' | 'cancelling'
 type AccessEvent = 'denied' | 'keyRemoved' | 'graceExpired'
 
 const TRANSITIONS: Record<AccessState, Partial<Record<AccessEvent, AccessState>>> = {
   authorized: { denied: 'cancelling', keyRemoved: 'reauthenticating' },
-  reauthenticating: { denied: 'aborting', graceExpired: 'aborting' },
-  cancelling: { keyRemoved: 'aborting' },
-  aborting: {},
+  reauthenticating: { denied: 'cancelling', graceExpired: 'cancelling' },
+  cancelling: {},
 }
 
 interface DetachedConnection {
@@ -204,12 +202,11 @@ export class ClientResumes {
   }
 
   private advance(detached: DetachedConnection, event: AccessEvent): void {
-    const previous = detached.state
-    const next = TRANSITIONS[previous][event]
+    const next = TRANSITIONS[detached.state][event]
     if (next === undefined) return
     detached.state = next
     if (next === 'reauthenticating') void this.runGracePeriod(detached)
-    else if (previous !== 'cancelling') this.cancelWithRetries(detached)
+    else this.cancelWithRetries(detached)
   }
 
   private cancelWithRetries(detached: DetachedConnection): void {
@@ -217,12 +214,8 @@ export class ClientResumes {
     const { check, connection, endpoint, signal, forget } = detached
     const searcher: Searcher = {
       isSearching: true,
-      attempt: async (attemptSignal) => {
-        const refusal = await this.cancel(endpoint, check.clientAddress, connection, attemptSignal)
-        if (detached.state === 'aborting' && refusal?.refused === 'denied')
-          await this.abortUnlessResumed(check, connection, attemptSignal)
-        return refusal
-      },
+      attempt: async (attemptSignal) =>
+        this.cancel(endpoint, check.clientAddress, connection, attemptSignal),
       onProbeFailed: ({ isGone }) => (isGone ? forget() : undefined),
     }
     void resumption.searches.run({ endpoint, address: connection.address }, searcher, signal)
@@ -259,24 +252,6 @@ export class ClientResumes {
     if ('refused' in result) return result
     result.stream.reset()
     return undefined
-  }
-
-  /**
-   * Ends a connection at a 0.5.0 agent, which ignores cancellations. Uses the client's next attempt
-   * number, so the agent refuses if the client has resumed in the meantime.
-   */
-  private async abortUnlessResumed(
-    check: AccessCheck,
-    { address, secret }: ConnectionRef,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const { resumption } = this.options
-    const { binding = '' } = resumption.buildBoundOffer(check) ?? {}
-    const request = { address, secret, binding, attempt: (check.request.resume?.attempt ?? 0) + 1 }
-    const race = { request, clientIp: check.clientAddress, signal }
-    const result = await resumption.router.findPath(resumption.findNetwork(check.routeKey), race)
-    if ('refused' in result) return
-    result.stream.reset(undefined, ABORT_REASONS['credentials-invalid'].resetCode)
   }
 
   private takeToken(clientIp: string, key: string): boolean {
