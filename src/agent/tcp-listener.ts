@@ -37,7 +37,7 @@ export class TcpListener extends ConnectionListener {
     features: Features<NodeFeature>,
   ): void {
     const { address, acceptsProxyProtocol } = this.target
-    // Older nodes do not send the PROXY protocol header, so the agent sends a placeholder.
+    // The Go Piko does not send the PROXY protocol header, so the agent sends a placeholder.
     const lacksHeader = acceptsProxyProtocol && !features.has('proxy-headers')
     const logFields = {
       addr: formatSocketAddress(address),

@@ -130,7 +130,7 @@ function takeConnectionId(head: RequestHead): string | undefined {
   const id = headerValue(head.headers, CONNECTION_ID_HEADER)
   if (id === undefined) return undefined
   head.headers = withoutHeader(head.headers, CONNECTION_ID_HEADER)
-  // Validate the ID, because older nodes forward this header from clients.
+  // Validate the ID, because the Go Piko forwards this header from clients.
   return isConnectionId(id) ? id : undefined
 }
 

@@ -47,7 +47,7 @@ export interface AgentAnnouncement extends ListenerBalancingOptions {
    * announce it.
    */
   readonly name: string
-  /** The program's version, such as `0.1.0`. */
+  /** The program's version, such as `2.0.0`. */
   readonly version: string
   /** Operating system and CPU architecture, such as `linux-x64`. */
   readonly platform: string
@@ -76,8 +76,7 @@ export const DEFAULT_ANNOUNCEMENT: AgentAnnouncement = {
 
 /**
  * Serializes an announcement as handshake headers. If `x-piko-agent` would be too long, the labels
- * move to `x-piko-labels`, which 0.2.0 nodes ignore. If `x-piko-agent` is still too long, the name
- * is omitted.
+ * move to `x-piko-labels`. If `x-piko-agent` is still too long, the name is omitted.
  */
 export function serializeAgentAnnouncement(
   announcement: AgentAnnouncement,

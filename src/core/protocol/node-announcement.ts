@@ -25,7 +25,7 @@ const FIRST_GOSSIP_VALUE_FEATURE_COUNT = LOCAL_NODE_FEATURES.indexOf('votes') + 
 /**
  * The gossip entries that announce this node's features (core/routing-table/node.ts), in publishing
  * order. The `features` key is published last, and gossip preserves the order. A peer that has seen
- * that key therefore has the full list and never mistakes this node for an older one.
+ * that key therefore has the full list.
  */
 export const GOSSIPED_FEATURES: readonly (readonly [key: string, value: string])[] = [
   ['later_features', LOCAL_NODE_FEATURES.slice(FIRST_GOSSIP_VALUE_FEATURE_COUNT).join(' ')],

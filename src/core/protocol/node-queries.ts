@@ -31,7 +31,7 @@ export interface LoginInfo {
   readonly proxy_url?: string | undefined
   /** The port that the proxy is bound to. Sent only without `proxy_url`. */
   readonly proxy_port?: number | undefined
-  /** Whether `proxy_port` uses TLS. Nodes before 0.6.0 omit it. */
+  /** Whether `proxy_port` uses TLS. */
   readonly proxy_tls?: boolean | undefined
   readonly oidc?: OidcClientInfo | undefined
 }
@@ -44,7 +44,7 @@ export interface AccountInfo {
   readonly sharing: boolean
   readonly public_prefix?: string | undefined
   readonly private_prefix?: string | undefined
-  /** The IDs of the account's online endpoints, sorted. Nodes before 0.6.0 omit it. */
+  /** The IDs of the account's online endpoints, sorted. */
   readonly shares?: readonly string[] | undefined
   /** How many there are, including those beyond `LISTED_SHARES_MAX`. */
   readonly shares_total?: number | undefined

@@ -23,7 +23,7 @@ export const TENANT_HEADER = 'x-piko-tenant-id'
 export const HALF_CLOSE_HEADER = 'x-piko-half-close'
 /**
  * In the WebSocket handshake of a TCP connection: the target in the endpoint's network (target.ts).
- * The node echoes it in its 101. Older nodes ignore it, so the client closes the connection if the
+ * The node echoes it in its 101. The Go Piko ignores it, so the client closes the connection if the
  * echo is missing.
  */
 export const TARGET_HEADER = 'x-piko-target'
@@ -56,7 +56,7 @@ export const PORT_HEADER = 'x-piko-port'
  * Describes the listener: `id`, `name`, `version`, `platform`, `features`, `labels`, `affinity`,
  * `timeout` and more (agent-announcement.ts). A Structured Field Dictionary (RFC 9651) of at most
  * 1024 characters. A node ignores the whole header if it is malformed. Members must be strings,
- * tokens, integers, booleans or lists of those: any other type makes an older node ignore the whole
+ * tokens, integers, booleans or lists of those: any other type makes a node ignore the whole
  * header, and so lose the listener's ID.
  */
 export const AGENT_HEADER = 'x-piko-agent'
@@ -68,7 +68,7 @@ export const RESUME_KEY_HEADER = 'x-piko-resume-secret'
 /** Carries the `labels` member when it does not fit in AGENT_HEADER. */
 export const LABELS_HEADER = 'x-piko-labels'
 /**
- * Legacy capability header, for nodes that do not read AGENT_HEADER. The value `js` means that the
+ * Capability header that counts even if AGENT_HEADER is rejected. The value `js` means that the
  * listener supports make-before-break: it opens a new tunnel before closing the old one.
  */
 export const CLIENT_HEADER = 'x-piko-client'
@@ -98,7 +98,7 @@ export const TUNNEL_COUNT_HEADER = 'x-piko-holds'
 export const REPLACES_TUNNEL_HEADER = 'x-piko-moves'
 /**
  * `1` marks a `piko doctor` connectivity test. The node answers pings briefly and registers no
- * upstream. Older nodes treat it as a normal listener.
+ * upstream. The Go Piko treats it as a normal listener.
  */
 export const PROBE_HEADER = 'x-piko-probe'
 /** Earlier tunnels that the listener has lost, for their nodes to close (lost-tunnels.ts). */
@@ -171,6 +171,6 @@ export const FAILURE_HEADER = 'x-piko-failure'
 
 /**
  * The percent-encoded ID of the node that should respond. Any other node responds 421 (RFC 9110
- * §15.5.20). Nodes before 0.4.0 ignore the header.
+ * §15.5.20).
  */
 export const TARGET_NODE_HEADER = 'x-piko-for-node'

@@ -35,7 +35,7 @@ export interface UpdateOffer {
   readonly percent: number
   /** Changes when the operator asks devices to retry a version that failed on them. */
   readonly attempt: number
-  /** Signed rollback statements (io/release/rollback-statement.ts). Nodes up to 0.6.0 omit them. */
+  /** Signed rollback statements (io/release/rollback-statement.ts). */
   readonly rollbacks?: readonly string[]
 }
 
@@ -54,10 +54,7 @@ export interface UpdateFailure {
   readonly message: string
 }
 
-/**
- * What a device with automatic updates reports about itself. Updaters up to 0.6.0 report nothing
- * below `failure`.
- */
+/** What a device with automatic updates reports about itself. */
 export interface UpdateStatus {
   readonly group: string
   readonly bucket: number

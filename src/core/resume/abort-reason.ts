@@ -7,7 +7,7 @@ import { YamuxError, type YamuxErrorCode } from '../yamux/errors.ts'
  */
 export const FINISHED_RESET_CODE = 126
 
-/** Why a connection was aborted. Older releases forward these codes, and read them as `unknown`. */
+/** Why a connection was aborted. */
 export const ABORT_REASONS = {
   unknown: { resetCode: 127, text: 'the other end reset the connection' },
   'service-reset': { resetCode: 125, text: 'the service reset the connection' },

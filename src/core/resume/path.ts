@@ -13,8 +13,8 @@ export interface PathHandler extends FrameHandler {
 
 /**
  * An acknowledgement only frees the sender's memory, and is as large as a small message. It is
- * therefore delayed until one of these limits is reached. Reads are limited because version 0.5.0
- * retains an object for each write. A sender that is short of memory asks with a ping.
+ * therefore delayed until one of these limits is reached. Reads are limited because a sender may
+ * retain an object for each write. A sender that is short of memory asks with a ping.
  */
 export const DELAYED_ACK = { bytesMax: 2 * 1024, readsMax: 32, delayMsMax: 60_000 } as const
 /** V8 allocates arrays of up to 64 bytes on its heap, which is cheaper than a second write. */

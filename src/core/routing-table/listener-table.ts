@@ -183,7 +183,7 @@ export class ListenerTable {
 
   /**
    * Yields one aggregate target for each node that does not advertise individual listeners, such as
-   * a node that runs an older release or has not gossiped its listeners yet. An aggregate target
+   * a node that has not gossiped its listeners yet. An aggregate target
    * stands for all of that node's upstreams.
    */
   private *buildAggregateTargets(

@@ -18,7 +18,7 @@ export const ADMIN_TLS_KEY = 'admin_tls'
 export const RELAY_VERSION_KEY = 'relay_version'
 /** Gossip key for the node's features, separated by spaces (see core/protocol/features.ts). */
 export const FEATURES_KEY = 'features'
-/** Overflow key for features that do not fit under FEATURES_KEY. Ignored by 0.3.0 nodes. */
+/** Overflow key for features that do not fit under FEATURES_KEY. */
 export const EXTRA_FEATURES_KEY = 'later_features'
 /** Gossip key set by a draining node, which still serves its upstreams but accepts no new ones. */
 export const DRAINING_KEY = 'leaving'

@@ -39,8 +39,8 @@ const BATCH_BYTES_MAX = 256 * 1024
  * framing. If the operating system accepts all bytes at once, as it usually does, the slabs return
  * to the pool. Otherwise, and always with TLS, the last slab returns once the transport drains.
  *
- * Consecutive small writes on one stream are coalesced into one frame. Nodes and agents up to 0.3.0
- * count frames and treat many small ones as a flood.
+ * Consecutive small writes on one stream are coalesced into one frame. This saves frame headers,
+ * and keeps a peer that counts frames from treating many small ones as a flood.
  */
 export class FrameBatch {
   private readonly transport: Transport

@@ -32,7 +32,7 @@ export function buildInfo(): BuildInfo {
   return JSON.parse(PIKO_BUILD) as BuildInfo
 }
 
-/** Formats the version for display, e.g. `0.5.0 (750e6f9ae2cd)`. */
+/** Formats the version for display, e.g. `2.0.0 (750e6f9ae2cd)`. */
 export function formatVersion(): string {
   const { version, commit } = buildInfo()
   return commit === undefined ? version : `${version} (${commit})`

@@ -21,7 +21,7 @@ export interface ReleaseFile {
   readonly platform: string
   readonly size: number
   readonly sha256: string
-  /** The hash of the executable in an archive. Releases up to 0.6.0 do not sign it. */
+  /** The hash of the executable in an archive. A stored signature may lack it. */
   readonly program_sha256?: string | undefined
 }
 

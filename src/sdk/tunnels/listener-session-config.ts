@@ -16,7 +16,7 @@ export function buildListenerSessionConfig(
   { node, features, keepAliveMs = options.keepAliveMs }: HandshakeInfo,
   overload: OverloadDetector,
 ): SessionConfig {
-  // An older node without the `outlasts-outages` feature closes unresponsive tunnels itself, so
+  // A node without the `outlasts-outages` feature closes unresponsive tunnels itself, so
   // keeping the streams open during an outage would be pointless. The Go Piko sends no node ID.
   const survivesOutages = node === undefined || features.has('outlasts-outages')
   return {

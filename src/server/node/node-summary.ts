@@ -35,7 +35,7 @@ export interface NodeIdentity {
 /**
  * Formats the terminal summary of a running node, listing its ports and who can access them.
  *
- *     Piko 0.5.0, node n1
+ *     Piko 2.0.0, node n1
  *
  *       proxy     :8000            clients     every host
  *       upstream  :8001            agents      every host with a token

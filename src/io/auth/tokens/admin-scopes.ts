@@ -81,8 +81,8 @@ export interface ScopedAdminClaim {
  *
  *     "piko": { "admin_scopes": ["device:read"], "endpoints": "none", "tenant_id": "acme" }
  *
- * `endpoints` is deliberately a string rather than a list. This makes the Go Piko and releases up
- * to 0.5.0 reject the token on every port. They would otherwise ignore `admin_scopes`, and accept
+ * `endpoints` is deliberately a string rather than a list. This makes the Go Piko reject
+ * the token on every port. It would otherwise ignore `admin_scopes`, and accept
  * the token for all endpoints and for reading the admin port.
  */
 export function buildScopedAdminClaim({ adminScopes, tenantId }: ScopedAdminClaim): object {

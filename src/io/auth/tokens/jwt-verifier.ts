@@ -258,8 +258,8 @@ export class JwtVerifier {
         ...(read !== undefined && { requiredClaims: ['exp'] }),
       })
       if (read === undefined) return this.readOwnGrant(readPikoToken(token), context, nowMs)
-      // Reject share links from third-party issuers: older releases ignore the `piko` claim in
-      // these tokens and would accept them as bearer tokens.
+      // Reject share links from third-party issuers: the `piko` claim of these tokens is
+      // ignored, so they would be accepted as bearer tokens.
       if (isShareLink(payload)) return THIRD_PARTY_SHARE_LINK_DENIAL
       return read({ claims: payload, unrounded: unroundedClaims(token) }, context, protectedHeader)
     } catch (error) {

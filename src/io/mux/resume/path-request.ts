@@ -45,7 +45,7 @@ export type PathRequest = ResumeOffer | ResumeRequest
 
 /**
  * The binding with which a node cancels a detached connection that has lost its access. It matches
- * no offer, so an older agent simply denies the request.
+ * no offer, so the agent denies the request.
  */
 export const CANCEL_BINDING = 'cancel'
 

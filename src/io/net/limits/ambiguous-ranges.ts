@@ -1,8 +1,8 @@
 import { coversVersion, parseCidrs, spansIpv4Mapped } from './cidr.ts'
 
 /**
- * Finds an IPv6 range, such as ::/0 or ::1/64, that the operator may expect to match IPv4 clients,
- * as it did before 1.0.0. Returns undefined if the list covers all of IPv4 anyway.
+ * Finds an IPv6 range, such as ::/0 or ::1/64, that the operator may expect to match IPv4 clients.
+ * Returns undefined if the list covers all of IPv4 anyway.
  */
 export function findAmbiguousRange(ranges: readonly string[]): string | undefined {
   const range = ranges.find((text) => parseCidrs([text]).some(spansIpv4Mapped))
@@ -17,7 +17,7 @@ export function describeAmbiguousRange(
   const range = findAmbiguousRange(ranges)
   if (range === undefined) return undefined
   return {
-    text: `${range} in ${listName} matches no IPv4 address, but matched all of them before 1.0.0`,
+    text: `${range} in ${listName} matches no IPv4 address, not even an IPv4-mapped one`,
     remedy:
       'replace it with the ranges that you mean, such as ::1 for loopback, 2000::/3 for public ' +
       'IPv6 addresses, or both 0.0.0.0/0 and ::/0 for everyone',

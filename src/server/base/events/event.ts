@@ -66,7 +66,7 @@ export interface PikoEvent {
   readonly tenantId: string
   /** The node that emitted the event. */
   readonly nodeId: string
-  /** Per-node sequence number, roughly `timeMs` × 1000. Not set by version 0.2.0. */
+  /** Per-node sequence number, roughly `timeMs` × 1000. A stored event may lack it. */
   readonly serial?: number | undefined
   readonly data: EventData
 }

@@ -61,7 +61,7 @@ export type ProblemCode = keyof typeof PROBLEM_CODES
 
 /**
  * Warnings about a setup that works, but is less safe than it could be. Deployed alert rules fire
- * on any unknown code in `piko_problem`, and the doctor of 0.5.0 fails on any unknown code in a
+ * on any unknown code in `piko_problem`, and a doctor fails on any unknown code in a
  * node's `problems`. Advisories therefore have their own metric and their own list in that report.
  */
 export const ADVISORY_CODES: ReadonlySet<string> = new Set<ProblemCode>([

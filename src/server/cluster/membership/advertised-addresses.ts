@@ -143,7 +143,7 @@ async function findSourceAddresses(
   targets: readonly string[],
   network: HostNetwork,
 ): Promise<string[]> {
-  // Prefer IPv4, because 0.2.0 nodes gossip only over IPv4 by default.
+  // Prefer IPv4, which a peer is more likely to listen on.
   const addresses = targets.filter(isIpAddress).toSorted(ipv4First).slice(0, ROUTES_MAX)
   const sources = await Promise.all(
     addresses.map(async (target) => network.findSourceAddress(target)),

@@ -203,10 +203,7 @@ export class FirstResponseHandler implements StreamHandler {
   }
 }
 
-/**
- * Rejects a relayed request by sending a status byte and a reason. Older nodes read only the status
- * byte.
- */
+/** Rejects a relayed request by sending a status byte and a reason. */
 export function refuse(relayStream: Stream, verdict: RelayVerdict, reason = ''): void {
   // Discard the rest of the request, which keeps arriving until the peer has read the rejection.
   relayStream.attach(NOOP_STREAM_HANDLER)

@@ -285,10 +285,10 @@ function decodeRoutingFields(bytes: Uint8Array): PreambleDecodeResult {
  * - `refused`: no upstream on that node accepted the request.
  * - `declined`: the upstream failed to connect to its service.
  * - `sibling`: like `declined`, but that node has another upstream to retry on.
- * - `forbidden`: the request is not allowed on any upstream. Older nodes treat this as `refused`.
+ * - `forbidden`: the request is not allowed on any upstream.
  *
- * The last three may be followed by a reason string, which older nodes ignore. Before the status
- * byte, `Stream.confirm` reports that the upstream is overloaded. Older nodes ignore that too.
+ * The last three may be followed by a reason string. Before the status byte, `Stream.confirm`
+ * reports that the upstream is overloaded.
  */
 export const RelayVerdict = {
   taken: 0,

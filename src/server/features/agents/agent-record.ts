@@ -21,8 +21,8 @@ export type AgentState = (typeof AGENT_STATES)[number]
 
 /**
  * How much each kind of change increments an agent record's version (`RecordUpdate.step`). The
- * higher version wins a conflict. The values must match those of 0.4.0, which knows no
- * AGENT_REMOVAL_RECORD and relies on them alone:
+ * higher version wins a conflict. Do not change the values: stored versions were made with them,
+ * and a removal that has no AGENT_REMOVAL_RECORD relies on them alone.
  *
  * - `state: 'removed'` outranks a limited number of updates (approvals and re-enrollments).
  * - Deletion (`clear`) outranks both. Otherwise a late removal of the old agent would overwrite a
@@ -64,14 +64,12 @@ export interface AgentRecord {
    * applies only if it is also in `listen`.
    */
   readonly shared?: readonly string[] | undefined
-  /**
-   * Details of the approval request, set while the agent is pending. 0.3.0 nodes do not set this.
-   */
+  /** Details of the approval request while the agent is pending. Missing in 0.3.0's records. */
   readonly waiting?: PendingApproval | undefined
   readonly joinKeyId: string
   /**
    * The join key's `names`, which a later key must repeat to add replicas. Set only with `shared`,
-   * and not by nodes older than 0.6.0.
+   * and missing in records stored before 0.6.0.
    */
   readonly joinKeyNames?: string | undefined
   /** Distinguishes agents that have had the same name. Approval and re-imaging preserve it. */
@@ -224,7 +222,7 @@ export function watchAgentRecords(onChanged: (key: string) => void): readonly Re
   ]
 }
 
-/** Whether an operator has removed the agent. Nodes before 0.5.0 record that only in `state`. */
+/** Whether an operator has removed the agent. Records stored before 0.5.0 have only `state`. */
 export function isRemoved(records: RecordReader, key: string, agent: AgentRecord): boolean {
   if (agent.state === 'removed') return true
   return records.get(AGENT_REMOVAL_RECORD, removalKey(key, agent)) !== undefined

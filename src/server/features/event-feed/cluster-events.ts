@@ -190,7 +190,7 @@ interface FetchLastEventsOptions {
  *     situation                                        result
  *     no peers, or all starting and this node oldest   []: emit events for the current state
  *     a running peer responds                          that peer's last events
- *     only older releases, or no peer responds         undefined: emit only for future changes
+ *     no peer responds                                 undefined: emit only for future changes
  */
 export async function fetchLastEvents(
   options: FetchLastEventsOptions,

@@ -44,8 +44,8 @@ export class ClaimRequirements {
   constructor(rules: readonly { readonly claims: readonly string[] }[], settings: CallerSettings) {
     const { emailClaim, groupsClaim, trustEmail } = settings
     const ruleClaims = rules.map(({ claims }) => claims)
-    // If no claim settings are set, hash only the rules. 0.3.0 nodes compute the same digest, so
-    // sessions do not look outdated during a rolling upgrade.
+    // If no claim settings are set, hash only the rules. Session cookies store this digest, so a
+    // change would make them all look outdated.
     const claimSettings = [emailClaim, groupsClaim, trustEmail]
     const digestInput = claimSettings.some(Boolean) ? [ruleClaims, claimSettings] : ruleClaims
     this.conditions = ruleClaims.flatMap((claims) => parseClaimConditions(claims))

@@ -101,7 +101,7 @@ export function coversAnyProgram({ files }: ReleaseManifest, hashes: ReadonlySet
 }
 
 export function isWithdrawn(records: RecordStore, version: string): boolean {
-  // An older node publishes a signature without deleting the withdrawal.
+  // Stored records may hold a signature whose publication left the withdrawal in place.
   return records.has(RELEASE_WITHDRAWAL, version) && listSignatures(records, version).length === 0
 }
 

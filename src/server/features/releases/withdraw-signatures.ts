@@ -19,7 +19,7 @@ export async function withdrawSignatures(
   // The mark comes first, so that a retry after a failure still finds the signatures.
   const marked = await records.put(RELEASE_WITHDRAWAL, version, {})
   if (deletions.length === 0) return marked
-  // Only the mark's result names the older nodes, which still serve install.sh.
+  // The mark's result comes last, because a node that lacks the mark still serves install.sh.
   const deleted = await records.putAll(RELEASE_SIGNATURE, deletions)
   return { ...deleted, ...marked, durable: marked.durable && deleted.durable }
 }

@@ -22,9 +22,8 @@ export interface Service {
 }
 
 /**
- * A suffix appended to `via` for `https` services, to make 0.3.0 nodes fail closed. Those nodes
- * would otherwise send the requests without TLS. The suffix is a control character, which no
- * endpoint ID contains, so 0.3.0 nodes find no matching network.
+ * A suffix that the stored record of an `https` service has on `via`. It is a control character,
+ * which no endpoint ID contains.
  */
 export const HTTPS_MARKER = '\u001e'
 
@@ -46,7 +45,6 @@ export function getHostSetting({ protocol, host }: Service): string {
 
 /**
  * Whether the service requires the agent to proxy at the HTTP level (for TLS or Host rewriting).
- * 0.3.0 agents and nodes do not support that.
  */
 export function needsHttp(service: Service): boolean {
   return service.protocol === 'https' || getHostSetting(service) !== 'preserve'

@@ -16,7 +16,7 @@ interface TunnelAge {
   readonly claimedAtMs?: number | undefined
 }
 
-/** RPC that lists a node's tunnels for a route key. Older nodes reject it, and are left out. */
+/** RPC that lists a node's tunnels for a route key. */
 const TUNNEL_AGES_CALL = defineCall<string, readonly TunnelAge[]>({
   name: 'sharing.tunnel-ages',
   parse: parseTextBody,

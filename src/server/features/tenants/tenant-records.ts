@@ -37,9 +37,8 @@ import {
 
 /**
  * A tenant created through the API, keyed by ID. `incarnation` is a random ID assigned at creation,
- * which lets a node distinguish a deleted and recreated tenant from an updated one. 0.2.0 nodes do
- * not write it. A keyless tenant has no `settings.auth`. Nodes without the `keyless-tenants`
- * feature keep its record, but do not serve it.
+ * which lets a node distinguish a deleted and recreated tenant from an updated one. Records stored
+ * by 0.2.0 lack it. A keyless tenant has no `settings.auth`.
  */
 const TENANT = defineRecordKind({
   name: 'tenant',

@@ -14,12 +14,10 @@ export interface BucketRef {
   readonly nodeId: string
 }
 
-/** Lists a node's buckets for a period. 0.2.0 nodes omit all optional properties. */
+/** Lists a node's buckets for a period. */
 export interface UsageIndex {
   readonly nodeId: string
-  /**
-   * The node's usage buckets. The name `sheets` is kept for wire compatibility with 0.2.0 nodes.
-   */
+  /** The node's usage buckets. The name `sheets` is part of the RPC, so it must not change. */
   readonly sheets: readonly BucketEntry[]
   /** When the node's oldest bucket started, even if that is outside the period. */
   readonly sinceMs: number

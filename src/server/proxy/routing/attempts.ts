@@ -504,8 +504,7 @@ export class Attempts implements WithDeadline, WorkProgress {
    */
   private tryOtherReplica(route: Route): boolean {
     const { selector } = route
-    // There is no selector if the listeners are on older nodes, which do not advertise them
-    // individually.
+    // There is no selector until gossip has delivered the endpoint's listeners.
     if (selector === undefined) return false
     selector.excludedListenerIds = [
       ...(selector.excludedListenerIds ?? []),

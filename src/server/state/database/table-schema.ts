@@ -95,7 +95,7 @@ interface Invariant {
   readonly condition: string
   /**
    * PL/pgSQL that repairs a violation of the invariant. The resulting schema must stay compatible
-   * with 0.3.0 nodes.
+   * with the previous release.
    */
   readonly repairSql: string
 }

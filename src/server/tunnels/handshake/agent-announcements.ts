@@ -37,7 +37,7 @@ export class AgentAnnouncements {
 
   /**
    * Parses the agent's announcement. A malformed header is ignored, and the listener is then
-   * treated like an older agent that sends none.
+   * treated like a Go Piko agent, which sends none.
    */
   read(
     headers: IncomingHttpHeaders,

@@ -24,7 +24,7 @@ type SolverServices = Pick<NodeServices, 'records' | 'calls' | 'table'>
  * the response before validation is requested.
  *
  * A node only confirms that it has the record, not that it serves that challenge type. A node
- * without a name server (such as a 0.3.0 node) therefore does not block an order. This is safe,
+ * without a name server therefore does not block an order. This is safe,
  * because such a node never answers DNS queries.
  */
 export class RecordSolver implements ChallengeSolver {

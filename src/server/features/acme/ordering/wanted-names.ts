@@ -258,10 +258,7 @@ export class WantedNames {
     return (records.get(PROGRESS_RECORD, name)?.value.replacesMs ?? 0) > 0
   }
 
-  /**
-   * Maps each online endpoint to whether any of its upstreams may serve HTTP. Upstreams on nodes
-   * older than 0.4.0 are assumed to serve HTTP.
-   */
+  /** Maps each online endpoint to whether any of its upstreams may serve HTTP. */
   private getOnlineEndpoints(): Map<RouteKey, boolean> {
     const { table } = this.sources
     const servesHttpByEndpoint = new Map<RouteKey, boolean>()

@@ -22,7 +22,7 @@ export interface LastSeen {
    * different labels.
    */
   readonly listeners: readonly string[]
-  /** Set if the agent has automatic updates. Nodes up to 0.5.0 keep it without reading it. */
+  /** Set if the agent has automatic updates. */
   readonly update?: UpdateStatus | undefined
 }
 
@@ -86,7 +86,7 @@ export function splitAgentDirectoryId(id: string): AgentIdentity {
 /**
  * Returns the more recent of two last-seen entries. If they are at most `withinMs` apart, their
  * listeners are merged, and an update status is kept with its version: the other entry may come
- * from an older node, or from another program on the same host.
+ * from another program on the same host.
  */
 export function mergeLastSeen(
   current: LastSeen | undefined,

@@ -19,17 +19,15 @@ export const SEVERAL_MACHINES = '*'
 /**
  * Identifies the machine behind a tunnel: the ID that the agent sent with its token request, or
  * else its address. The ID is preferred, because one machine can have several addresses. Returns
- * undefined if the agent is not enrolled. Also returns undefined if a 0.3.0 node issued the token,
- * because those tokens do not say whether the agent sent an ID.
+ * undefined if the agent is not enrolled.
  */
 export function getMachineId(reportedId: string | undefined, address: string): string | undefined {
   return reportedId === '' ? `at ${address}` : reportedId
 }
 
 /**
- * Whether two machine IDs refer to different machines. Agents newer than 0.3.0 append `--` and a
- * directory-specific suffix to the ID. `<id>` and `<id>--<suffix>` count as the same machine,
- * because an old and a new agent may run side by side during an upgrade.
+ * Whether two machine IDs refer to different machines. An ID may end in `--` and a
+ * directory-specific suffix. `<id>` and `<id>--<suffix>` count as the same machine.
  */
 export function areDifferentMachines(a: string, b: string): boolean {
   return a !== b && !a.startsWith(`${b}--`) && !b.startsWith(`${a}--`)

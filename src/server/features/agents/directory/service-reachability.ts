@@ -13,7 +13,7 @@ export interface ReachabilityReport {
 
 const REPORTS_PER_AGENT_MAX = 20
 
-/** RPC that fetches the reports of the given agents. Nodes up to 0.4.0 reject it. */
+/** RPC that fetches the reports of the given agents. */
 export const REACHABILITY_CALL = defineCall<readonly unknown[], readonly ReachabilityReport[]>({
   name: 'agents.reachability',
   parse: (ids) => (Array.isArray(ids) ? ids : undefined),

@@ -20,7 +20,7 @@ interface AgentClaims extends Readonly<Record<string, unknown>> {
     readonly listen: readonly string[]
     readonly tenant_id?: string
     readonly public_key: string
-    /** The agent's machine ID. Omitted by 0.3.0 nodes. */
+    /** The agent's machine ID. */
     readonly machine?: string
   }
 }

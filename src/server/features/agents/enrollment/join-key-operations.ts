@@ -121,7 +121,7 @@ const joinKeyRequestSchema = object('JoinKeyRequest', 'The settings of the join 
   expires_in: optional(
     nonEmpty(text('How long the key is valid, at most `3660d`. Defaults to `24h`.')),
   ),
-  // The 0.3.0 CLI and dashboard send '' for no tenant.
+  // The CLI and dashboard send '' for no tenant.
   tenant: optional(
     mayBeEmpty(text('The tenant that agents enroll in; empty for none.', { maxLength: 64 })),
   ),

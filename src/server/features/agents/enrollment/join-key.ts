@@ -90,7 +90,7 @@ export function findJoinKey(records: RecordStore, hash: string): JoinKey | undef
 }
 
 /**
- * Returns the join key's re-enrollment policy. Defaults to `never` for keys created by 0.3.0 and
+ * Returns the join key's re-enrollment policy. Defaults to `never` for keys stored without one, and
  * for unknown values from a newer release.
  */
 export function getReenrollPolicy({

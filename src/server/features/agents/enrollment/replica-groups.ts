@@ -7,7 +7,7 @@ import { JOIN_KEY } from './join-key.ts'
 export interface Replica {
   readonly tenantId: string
   readonly name: string
-  /** The `names` of its join key. Unknown if 0.5.0 or older enrolled it and the key is gone. */
+  /** The `names` of its join key. Unknown if its record lacks them and the key is gone. */
   readonly names: string | undefined
 }
 

@@ -174,8 +174,8 @@ export class TokenExchange {
   }
 
   /**
-   * Returns a warning if an enrolled agent presents another tenant's join key, and logs it, since
-   * older agents do not. Refusing the agent would let one wrong Secret stop all running replicas.
+   * Returns a warning if an enrolled agent presents another tenant's join key, and logs it.
+   * Refusing the agent would let one wrong Secret stop all running replicas.
    */
   private warnOfOtherTenant({ key }: EnrolledAgent, secret: string | undefined) {
     const { records, logger } = this.node

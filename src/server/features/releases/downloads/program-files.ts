@@ -28,9 +28,9 @@ const CHUNK_BYTES = 65_536
  * The files that a node offers for download. Requests can only select from this list, so no name
  * from a request ever reaches the file system.
  *
- *     piko_0.5.0.cjs                the running bundle, even if embedded in an executable
- *     piko_0.5.0_linux_x64.tar.gz   from `downloads.dir`, with the checksum from checksums.txt
- *     piko_0.5.0_linux_x64          the running executable
+ *     piko_2.0.0.cjs                the running bundle, even if embedded in an executable
+ *     piko_2.0.0_linux_x64.tar.gz   from `downloads.dir`, with the checksum from checksums.txt
+ *     piko_2.0.0_linux_x64          the running executable
  */
 export class ProgramFiles {
   private runningProgramFiles: Promise<ProgramFile[]> | undefined

@@ -3,7 +3,7 @@ import { sha256 } from '../store/record.ts'
 
 /**
  * Matches the checksum, which is the last property of a JSON object and covers all the text before
- * it. Older releases ignore the property and do not write it.
+ * it. Files that early releases stored lack it.
  *
  *     {"atMs":1,"records":[],"checksum":"8c1f0e6d2b7a9354"}
  *     └────── covered ──────┘

@@ -37,7 +37,7 @@ const parseEntry = shapeValidator({
 /**
  * Persists the records in two files in `state_dir`:
  *
- *     records.json   a snapshot of all records, which 0.2.0 can also read
+ *     records.json   a snapshot of all records
  *     records.log    a write-ahead log with one JSON line per write; removed on clean shutdown
  *
  * `append` and `replace` resolve only after an fsync. A crash during `append` can leave a torn last
@@ -47,7 +47,7 @@ const parseEntry = shapeValidator({
  *
  * Any other corruption makes `read` reject. A node that started without one of its records might
  * accept a revoked token, and its next snapshot would erase the record permanently. Three fields
- * detect corruption. 0.2.0 and 0.3.0 neither read nor write them, so each is checked only if
+ * detect corruption. Files stored by 0.2.0 and 0.3.0 lack them, so each is checked only if
  * present:
  *
  *     field        meaning                                     detects

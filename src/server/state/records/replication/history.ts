@@ -42,7 +42,7 @@ interface OfflinePeriod {
  * If two nodes lose contact with each other, neither is a witness. A replica that is out of sync
  * therefore retains its tombstones (see `shouldRetainTombstones`).
  *
- * Timestamps are Unix time in ms. Releases before 0.4.0 support only `sinceMs` and `absence`.
+ * Timestamps are Unix time in ms. Files stored before 0.4.0 have only `sinceMs` and `absence`.
  */
 export interface History {
   /**
@@ -56,7 +56,7 @@ export interface History {
    */
   readonly isLone?: true | undefined
   /**
-   * The time of the replica's last sync. Older releases and the database omit it, and are assumed
+   * The time of the replica's last sync. Old files and the database omit it, and are assumed
    * to be in sync.
    */
   readonly agreedAtMs?: number | undefined
@@ -250,8 +250,7 @@ const parseWatermark = shapeValidator({
 })
 
 /**
- * Parses a sync history from a file or a peer. Returns undefined if it is malformed or missing
- * (0.2.0 has no history).
+ * Parses a sync history from a file or a peer. Returns undefined if it is malformed or missing.
  */
 export function parseHistory(value: unknown): History | undefined {
   const fields = parseHistoryShape(value)

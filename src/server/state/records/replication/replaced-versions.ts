@@ -33,7 +33,7 @@ const WRITERS_MAX = 24
 
 /**
  * Returns a bound that covers every version up to `floor`. Used for replicas that keep no version
- * vector, such as the database and older releases.
+ * vector, such as the database.
  */
 export function coverAllUpTo(floor: number): ReplacedVersions {
   return { floor, writers: [] }

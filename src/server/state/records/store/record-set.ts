@@ -38,8 +38,8 @@ export const TOMBSTONE_TTL_MS = 30 * DAY_MS
 const LATE_TOMBSTONE_MS = 3_600_000
 
 /**
- * The number of digest buckets per group. There are two groups: the record kinds that 0.2.0
- * supports, and all newer kinds.
+ * The number of digest buckets per group. There are two groups: LEGACY_KINDS, and all other
+ * kinds.
  */
 const BUCKETS_PER_GROUP = 64
 const BUCKET_COUNT = 2 * BUCKETS_PER_GROUP
@@ -324,7 +324,7 @@ export class RecordSet {
     return this.combineDigests(0, BUCKETS_PER_GROUP)
   }
 
-  /** The digest of the record kinds added after 0.2.0, or '' if the set has no such records. */
+  /** The digest of all other record kinds, or '' if the set has no such records. */
   get nonLegacyKindsDigest(): string {
     const digest = this.combineDigests(BUCKETS_PER_GROUP, BUCKET_COUNT)
     return digest === EMPTY_DIGEST ? '' : digest

@@ -3,8 +3,8 @@ import { isObject, shapeValidator } from '#std/shape.ts'
 import type { RecordKind } from '../record-kind.ts'
 
 /**
- * The record kinds that release 0.2.0 supports. The digest under the `records` gossip key covers
- * only these, because a 0.2.0 node drops newer kinds and its digest would otherwise never match.
+ * The record kinds that the digest under the `records` gossip key covers. Do not change them:
+ * nodes of different releases compare digests, and would otherwise pull from each other forever.
  * Newer kinds (called *later kinds*) have a separate digest.
  */
 export const LEGACY_KINDS: readonly string[] = ['tenant', 'block', 'revocation', 'share', 'capture']
@@ -91,9 +91,8 @@ const parseShape = shapeValidator({
  * Validates a record, including its value if `findKind` knows the kind. Returns undefined if it is
  * malformed.
  *
- * 0.2.0 and 0.3.0 stored and sent timestamps with fractional milliseconds, so timestamps are
- * rounded up. The rounded version wins over the original. A node on an older release therefore
- * pulls the rounded version, and the digests match again.
+ * 0.2.0 and 0.3.0 stored timestamps with fractional milliseconds, so timestamps are
+ * rounded up. The rounded version wins over the original.
  */
 export function parseRecord(
   parsed: unknown,
