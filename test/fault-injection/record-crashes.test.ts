@@ -20,7 +20,7 @@ import { makeStateDir } from '../support/piko/state-directory.ts'
 import { fetchStatusAndBody } from '../support/load/steady-load.ts'
 import { makeSigningKey, signToken } from '../support/auth/token-keys.ts'
 
-/** Revocations outlive nodes that are killed, and a roll to release 0.2.0 and back. */
+/** Revocations outlive nodes that are killed, and a roll to the latest release and back. */
 
 /** How many nodes of a test start after a killed one; more to measure. */
 const ROUNDS = repetitions(4)
@@ -132,9 +132,7 @@ describe('PostgreSQL outage', () => {
   })
 })
 
-const OLDER = PREVIOUS_RELEASES.filter(({ version }) => version === '0.2.0')
-
-test.skipIf(whyNoPreviousRelease() !== undefined).each(OLDER)(
+test.skipIf(whyNoPreviousRelease() !== undefined).each(PREVIOUS_RELEASES)(
   'a rolling upgrade from $version and a rollback keep all records, and the record digests ' +
     'converge',
   async ({ commit }) => {
@@ -152,7 +150,7 @@ test.skipIf(whyNoPreviousRelease() !== undefined).each(OLDER)(
         nodes.set(i, node)
         revoked.push(`t${revoked.length}`)
         await revoke(node, revoked.at(-1) as string)
-        // A node of 0.2.0 pulls for as long as another one gossips another digest than its own.
+        // A node pulls for as long as another one gossips another digest than its own.
         const digests = async () =>
           new Set(await Promise.all([...nodes.values()].map(digestOf))).size
         await expect.poll(digests).toBe(1)
@@ -165,7 +163,7 @@ test.skipIf(whyNoPreviousRelease() !== undefined).each(OLDER)(
   300_000,
 )
 
-/** Adds a record of a kind that 0.2.0 drops. */
+/** Adds a record of a kind that neither release knows. */
 function addLaterRecord(folder: string): void {
   const path = join(folder, 'records.json')
   const saved = JSON.parse(readFileSync(path, 'utf8')) as { records: object[] }

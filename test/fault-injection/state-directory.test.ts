@@ -5,7 +5,11 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { formatHostPort } from '#std/host-port.ts'
 import { releases } from '../releases/releases.ts'
 import { startNodeProcess } from '../support/piko/cluster.ts'
-import { buildRelease, whyNoPreviousRelease } from '../support/piko/previous-release.ts'
+import {
+  buildRelease,
+  PREVIOUS_RELEASES,
+  whyNoPreviousRelease,
+} from '../support/piko/previous-release.ts'
 import { RawService } from '../support/http/raw-service.ts'
 import { FakeCluster, passTime, ticks } from '../support/fakes/record-cluster.ts'
 import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
@@ -170,17 +174,50 @@ async function digestOf(node) {
   return entries.find(({ key }) => key === 'records').value.split(' ')[0]
 }
 
-describe.each(releases().filter(({ version }) => version !== '0.1.0'))(
-  'state directory compatibility with $version',
-  (release) => {
-    skipTestsIf(whyNoPreviousRelease())
+describe('state directories of earlier releases', () => {
+  skipTestsIf(whyNoPreviousRelease())
 
-    test('a state directory survives upgrades and downgrades, including records with fractional timestamps', async () => {
-      const build = await buildRelease(release.commit)
+  const startWithRecords = async (program, flags) => {
+    const old = await startNodeProcess('old', flags, program)
+    await block(old, 'a', '3599.999712s')
+    await api(old, '/api/v1/endpoints/a/capture', { for: '1m59.999712s' })
+    return old
+  }
+
+  /** Runs each program in turn on the directory. Each one must find all records, and adds one. */
+  async function expectRecordsSurvive(flags, runs) {
+    const ids = ['a', 'b']
+    for (const [program, signal] of runs) {
+      const node = await startNodeProcess('n', flags, program)
+      expect(await blocked(node)).toEqual(ids)
+      expect((await api(node, '/api/v1/captures')).captures).toHaveLength(1)
+      ids.push(`n${ids.length}`)
+      await block(node, ids.at(-1))
+      await node.program.stop(signal)
+    }
+  }
+
+  test.each(releases().filter(({ version }) => version !== '0.1.0'))(
+    'the directory of a killed $version node opens, including records with fractional timestamps',
+    async ({ commit }) => {
       const flags = [SECRET, `--state-dir=${makeStateDir()}`]
-      const old = await startNodeProcess('old', flags, build.program)
-      await block(old, 'a', '3599.999712s')
-      await api(old, '/api/v1/endpoints/a/capture', { for: '1m59.999712s' })
+      const old = await startWithRecords((await buildRelease(commit)).program, flags)
+      await block(old, 'b', '3599.999712s')
+      expect(await blocked(old)).toEqual(['a', 'b'])
+      await old.program.stop('SIGKILL')
+      await expectRecordsSurvive(flags, [
+        [BUNDLE, 'SIGKILL'],
+        [BUNDLE, 'SIGKILL'],
+      ])
+    },
+  )
+
+  test.each(PREVIOUS_RELEASES)(
+    'a directory survives upgrades from $version and downgrades, and both compute the same digest',
+    async ({ commit }) => {
+      const { program } = await buildRelease(commit)
+      const flags = [SECRET, `--state-dir=${makeStateDir()}`]
+      const old = await startWithRecords(program, flags)
       const peer = await startNodeProcess('peer', [
         SECRET,
         `--cluster.join=${formatHostPort(old.gossip)}`,
@@ -191,18 +228,10 @@ describe.each(releases().filter(({ version }) => version !== '0.1.0'))(
       await peer.program.stop('SIGKILL')
       await block(old, 'b', '3599.999712s')
       await old.program.stop('SIGKILL')
-      const ids = ['a', 'b']
-      // 0.2.0 does not read the log, so it needs a clean stop.
-      const signals = release.version === '0.2.0' ? ['SIGTERM'] : ['SIGKILL', 'SIGTERM']
-      const runs = signals.flatMap((signal) => [BUNDLE, build.program].map((one) => [one, signal]))
-      for (const [program, signal] of [...runs, [BUNDLE, 'SIGKILL']]) {
-        const node = await startNodeProcess('n', flags, program)
-        expect(await blocked(node)).toEqual(ids)
-        expect((await api(node, '/api/v1/captures')).captures).toHaveLength(1)
-        ids.push(`n${ids.length}`)
-        await block(node, ids.at(-1))
-        await node.program.stop(signal)
-      }
-    })
-  },
-)
+      const runs = ['SIGKILL', 'SIGTERM'].flatMap((signal) =>
+        [BUNDLE, program].map((one) => [one, signal]),
+      )
+      await expectRecordsSurvive(flags, [...runs, [BUNDLE, 'SIGKILL']])
+    },
+  )
+})

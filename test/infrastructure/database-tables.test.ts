@@ -340,9 +340,9 @@ test('an idle node reports each kind of database failure with a remedy, until th
 })
 
 test.skipIf(whyNoPreviousRelease())(
-  '0.3.0 nodes work on migrated tables alongside this build',
+  'nodes of the previous release work on the same tables as this build',
   async () => {
-    const { commit } = releases().find(({ version }) => version === '0.3.0')
+    const { commit } = releases().at(-1)
     const [postgres, old] = await Promise.all([startPostgres(), buildRelease(commit)])
     const flags = [`--state-url=${postgres.url}`, `--cluster.secret=${'a'.repeat(32)}`]
     const at = (admin, path: string) => `http://${formatHostPort(admin)}/api/v1/tokens/${path}`

@@ -1,15 +1,11 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { releases } from '../releases/releases.ts'
 import { TestCa } from '../support/tls/certificates.ts'
-import { startNodeProcess } from '../support/piko/cluster.ts'
 import { startNginx, whyNoProgram } from '../support/servers/other-proxies.ts'
 import { ENDPOINT, startNetworkAgent, startServer } from '../support/piko/piko.ts'
-import { buildRelease, whyNoPreviousRelease } from '../support/piko/previous-release.ts'
 import { atNode, runPiko } from '../support/piko/run-piko.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
-import { makeStateDir } from '../support/piko/state-directory.ts'
 
 skipTestsIf(whyNoProgram('nginx'))
 
@@ -54,37 +50,3 @@ test('curl reaches nginx HTTPS virtual hosts as network services, and a certific
   expect(await curl('api', '/old', '-i')).toMatch(/^location: http:\/\/api.piko.test\/new\r$/im)
   expect(await curl('shop', '/', '-i')).toMatch(/^HTTP\/1.1 502 /)
 })
-
-test.skipIf(whyNoPreviousRelease() !== undefined)(
-  'after a downgrade to 0.3.0, an HTTPS service goes offline instead of being reached in ' +
-    'plaintext',
-  async () => {
-    const old = await buildRelease(releases().find(({ version }) => version === '0.3.0').commit)
-    const nginx = await startNginx('', ['return 200 plain;'])
-    const target = `127.0.0.1:${nginx.port}`
-    const flags = [`--state-dir=${makeStateDir()}`]
-    const node = await startNodeProcess('n1', flags)
-    for (const protocol of ['http', 'https']) {
-      const line = `service create ${protocol} --via ${ENDPOINT} --target ${target}`
-      const at = `--server.url=http://127.0.0.1:${node.admin.port}`
-      expect(await runPiko(`${line} --protocol ${protocol} ${at}`)).toMatchObject({ code: 0 })
-    }
-    await node.program.stop('SIGTERM')
-
-    const { admin, proxy, upstream } = await startNodeProcess('n1', flags, old.program)
-    await startNetworkAgent(upstream, [target])
-    const statusOf = async (id) => {
-      const headers = { 'x-piko-endpoint': id }
-      return (await fetch(`http://127.0.0.1:${proxy.port}`, { headers })).status
-    }
-    await expect.poll(async () => statusOf('http')).toBe(200)
-    const { services } = await (
-      await fetch(`http://127.0.0.1:${admin.port}/api/v1/services`)
-    ).json()
-    expect(services.map(({ id, state }) => `${id} ${state}`)).toEqual([
-      'http online',
-      'https offline',
-    ])
-    expect(await statusOf('https')).not.toBe(200)
-  },
-)

@@ -1,14 +1,17 @@
 import { expect, test } from 'vitest'
 import { WebSocket } from 'ws'
-import { releases } from '../releases/releases.ts'
 import { startNodeProcess } from '../support/piko/cluster.ts'
 import { send } from '../support/http/http-client.ts'
 import { linkToken } from '../support/auth/share-links.ts'
-import { buildRelease, whyNoPreviousRelease } from '../support/piko/previous-release.ts'
+import {
+  buildRelease,
+  PREVIOUS_RELEASES,
+  whyNoPreviousRelease,
+} from '../support/piko/previous-release.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import { makeSigningKey, signToken } from '../support/auth/token-keys.ts'
 
-/** Share links go to untrusted users, so a node without link support must reject them as tokens. */
+/** Share links go to untrusted users, so the previous release must reject them as tokens. */
 
 skipTestsIf(whyNoPreviousRelease())
 
@@ -22,7 +25,7 @@ async function handshake({ port }, path, headers) {
   }).finally(() => socket.terminate())
 }
 
-test.each(releases())(
+test.each(PREVIOUS_RELEASES)(
   "$version rejects a share link's token as a bearer token on every port",
   async ({ commit }) => {
     const build = await buildRelease(commit)

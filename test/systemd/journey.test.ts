@@ -241,7 +241,7 @@ describe('other ways to install a systemd service', () => {
       printf 'state_dir: state\\ncluster: { secret_file: keys/secret }\\n' > server.yaml
       piko install server --config.path server.yaml --workers 2 --admin.bind-addr 127.0.0.1:8002
       piko endpoint block kept --for 1h; systemctl restart piko-server
-    piko endpoint list --blocked; ls state
+      piko endpoint list --blocked; ls state
       piko install agent http text 8080 --labels ${shellQuote(label)}
       tr '\\0' '\\n' < /proc/${mainPid('piko-agent@text')}/cmdline
       piko uninstall agent --name text; piko uninstall server`)

@@ -28,6 +28,7 @@ beforeAll(async () => {
   host.copy(BUNDLE, '/opt/current')
   const { commit } = releases().find(({ version }) => version === '0.6.0')
   host.copy(bundleCommit(commit), '/opt/0.6.0')
+  host.copy(bundleCommit(releases().at(-1).commit), '/opt/latest')
   await host.boot()
   await piko('current', 'key generate update.pem --public-key-file /opt/update.pub')
   await piko('current', 'key generate signing.pem --public-key-file /opt/public.pem')
@@ -39,7 +40,7 @@ beforeAll(async () => {
 afterAll(async () => host.powerOff())
 
 test.each([
-  ['current', '0.6.0', '/usr/local/libexec/piko'],
+  ['current', 'latest', '/usr/local/libexec/piko'],
   ['0.6.0', 'current', '/usr/local/lib/piko'],
 ])('a service that %s installed is managed by %s, and stays in %s', async (first, second, dir) => {
   await host.must('rm -rf /usr/local/{bin,lib,libexec}/piko')

@@ -60,6 +60,7 @@ const snapshot = async (role: Role) =>
 
 async function bootHosts(pebble: Pebble): Promise<void> {
   const release = bundleCommit(releases().find(({ version }) => version === '0.4.0').commit)
+  const latest = bundleCommit(releases().at(-1).commit)
   const previous = bundleCommit('HEAD~')
   makeNetwork()
   server = new Host('node')
@@ -70,6 +71,7 @@ async function bootHosts(pebble: Pebble): Promise<void> {
   server.copy(pebble.directoryCa, '/etc/pebble.pem')
   for (const host of Object.values(hosts)) {
     host.copy(release, '/opt/0.4.0')
+    host.copy(latest, '/opt/latest')
     host.copy(previous, '/opt/previous')
     for (const [name, code] of Object.entries(PATCHES))
       host.save(`/opt/${name}`, patchProgram(code))
@@ -304,10 +306,10 @@ test('after an upgrade by npm, the documented command installs the new version',
   expect(await server.must('journalctl -u piko-server')).toMatch(/node started.*9\.0\.0/)
 })
 
-test('the installer of 0.4.0 downgrades both services', async () => {
+test('the installer of the latest release downgrades both services', async () => {
   await server.must('sudo systemctl stop piko-server')
-  for (const role of ROLES) await install(role, '0.4.0')
-  expect(await listSockets()).toBe('')
+  const { version } = releases().at(-1)
+  for (const role of ROLES) expect(await install(role, 'latest')).toContain(`to ${version}`)
   await traffic.untilServed()
 })
 

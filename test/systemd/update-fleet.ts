@@ -20,14 +20,19 @@ export function buildVersion(version: string): string {
   return relabelBundle(version).replace("'use strict';", `$&${hook}`)
 }
 
-/** A node that serves a signed NEW_VERSION, and the machines around it. */
+/** A node that serves this build, signed as `version`, and the machines around it. */
 export class Fleet {
   server: Host
   rootPem: string
   /** The address of the service behind every agent. */
   web: string
   private readonly hosts: Host[] = []
+  private readonly version: string
   private stopShared: () => Promise<void>
+
+  constructor(version = NEW_VERSION) {
+    this.version = version
+  }
 
   /** `downloads` is a directory with the release's files. By default, only the bundle is served. */
   async start(downloads?: string): Promise<void> {
@@ -42,7 +47,7 @@ export class Fleet {
     this.server.copy(pebble.directoryCa, '/etc/pebble.pem')
     if (downloads !== undefined) this.server.copy(downloads, '/srv/downloads')
     const directory = downloads === undefined ? '' : '/srv/downloads'
-    await this.boot(this.server, NEW_VERSION)
+    await this.boot(this.server, this.version)
     await this.server.must(`chmod -R a+rX /etc/pebble.pem ${directory}
       /opt/piko init --domain ${DOMAIN} --email ops@example.com \
         --acme.directory ${pebble.directory} --acme.root-cas /etc/pebble.pem

@@ -18,6 +18,10 @@ export interface LoadedFleetOptions {
   readonly connectionMs?: number
   /** Of each node. Default: 1. */
   readonly workers?: number
+  /** Returns more flags for a node. */
+  readonly nodeFlags?: (nodeName: string) => readonly string[]
+  /** Called under load with the nodes' admin ports, after each restart has settled. */
+  readonly onRestarted?: (admins: readonly number[]) => Promise<void>
   /** Reports progress. */
   readonly say: (line: string) => void
 }
@@ -218,6 +222,7 @@ class Steps {
     if (!Number.isFinite(agreedMs)) this.unsettled.push(`${signal} to ${member.name}`)
     const story = `back after ${tookMs} ms, counts right on all nodes ${agreedMs} ms later`
     this.options.say(`${signal} to ${member.name}: ${story}`)
+    await this.options.onRestarted?.(this.fleet.admins)
     await this.ticker.after(SETTLE_MS)
   }
 }

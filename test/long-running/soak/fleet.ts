@@ -28,6 +28,8 @@ export interface FleetOptions {
   readonly gracePeriodMs: number
   /** Of each node. Default: 1. */
   readonly workers?: number | undefined
+  /** Returns more flags for a node. */
+  readonly nodeFlags?: ((nodeName: string) => readonly string[]) | undefined
 }
 
 /** One haproxy for clients and one for listeners, so that each can be restarted separately. */
@@ -47,18 +49,19 @@ export class Fleet extends ProcessCluster {
   readonly agentMetrics: number[] = []
   private readonly gracePeriodMs: number
 
-  private constructor({ shutdownDelayMs, gracePeriodMs, workers = 1, program }: FleetOptions) {
+  private constructor(options: FleetOptions) {
+    const { shutdownDelayMs, gracePeriodMs, workers = 1, program, nodeFlags } = options
     super({
       program,
-      nodeFlags: () => [
+      nodeFlags: ({ name }) => [
         '--no-cluster.abort-if-join-fails',
         '--cluster.join-timeout=2s',
         `--shutdown.delay=${formatDuration(shutdownDelayMs)}`,
         `--grace-period=${formatDuration(gracePeriodMs)}`,
-        // Nodes of earlier builds do not know these flags.
-        ...(program === undefined ? ['--proxy.error-detail'] : []),
+        '--proxy.error-detail',
         ...(workers > 1 ? [`--workers=${workers}`] : []),
         '--proxy.access-log.disable',
+        ...(nodeFlags?.(name) ?? []),
       ],
     })
     this.gracePeriodMs = gracePeriodMs
@@ -103,10 +106,7 @@ export class Fleet extends ProcessCluster {
     await Promise.all(Object.values(this.balancers).map(async (one: Balancer) => one.stop()))
   }
 
-  /**
-   * Starts the agents once the nodes know each other. A 0.2.0 node that started alone may otherwise
-   * leave listeners with one tunnel permanently.
-   */
+  /** Starts the agents once the nodes know each other. */
   private async connectAgents(agents: readonly AgentOfFleet[]): Promise<void> {
     const ticker = new Ticker()
     while (!(await countsAgree(this.admins, 0))) await ticker.after(20)

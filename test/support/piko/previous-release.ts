@@ -3,11 +3,13 @@ import { existsSync, renameSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Build, ROOT } from '../../releases/build.ts'
-import { releases } from '../../releases/releases.ts'
+import { compareVersions, releases } from '../../releases/releases.ts'
 
-/** The releases from which the tests upgrade a cluster: the latest, or all on request. */
+/** The releases that tests upgrade a cluster from: the latest, or on request all from 1.2.0. */
 export const PREVIOUS_RELEASES =
-  process.env['PIKO_TEST_ALL'] === '1' ? releases() : releases().slice(-1)
+  process.env['PIKO_TEST_ALL'] === '1'
+    ? releases().filter(({ version }) => compareVersions(version, '1.2.0') >= 0)
+    : releases().slice(-1)
 
 /** The reason why a release cannot be built; undefined when all can. */
 export function whyNoPreviousRelease(): string | undefined {
