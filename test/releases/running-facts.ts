@@ -104,7 +104,8 @@ export async function runningFacts(build: Build): Promise<string[]> {
 async function observeCluster(observer: Observer, service: string): Promise<void> {
   const ports = ['proxy', 'upstream', 'admin', 'cluster.gossip']
   const binds = ports.map((port) => `--${port}.bind-addr ${ANY_PORT}`).join(' ')
-  const node = observer.start('server', `${binds} --cluster.node-id n1`)
+  const stateDir = join(observer.build.folder, 'state')
+  const node = observer.start('server', `${binds} --cluster.node-id n1 --state-dir ${stateDir}`)
   const started = await node.logged('node started')
   const [proxy = '', upstream, admin = ''] = ports.map((port) => urlOf(started[`${port}-port`]))
   const agentFlags = `--connect.url ${upstream} --server.enabled --server.bind-addr ${ANY_PORT}`
