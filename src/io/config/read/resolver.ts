@@ -124,10 +124,11 @@ export class Resolver {
       skipFiles: context.skipFiles,
     })
     this.variableDefaults.apply(keys.children, config, origins)
-    this.applyComputedDefaults(section, settingPath.path, {
-      config,
-      defaults: section.options.defaults?.(config) ?? {},
-    })
+    // After an error, a subsection may lack the values that a default depends on.
+    if (diagnostics.list.length === errorCountBefore) {
+      const defaults = section.options.defaults?.(config) ?? {}
+      this.applyComputedDefaults(section, settingPath.path, { config, defaults })
+    }
     const report = (results: Iterable<Diagnostic> = []): void => {
       for (const diagnostic of results) {
         const { location, text, origin } = this.locate(diagnostic, settingPath, matchedEntries)
