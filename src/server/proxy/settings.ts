@@ -1,4 +1,4 @@
-import { withComputedDefault } from '#io/config/schema/field.ts'
+import { withRuntimeDefault } from '#io/config/schema/field.ts'
 import { NODE_TIMEOUT_MS } from '#core/http1/response-timeout.ts'
 import { withFileVariant } from '#io/config/schema/file-fields.ts'
 import { bytes, duration, flag, integer } from '#io/config/schema/number-fields.ts'
@@ -103,7 +103,7 @@ export const proxySection = section(
         'it is treated as a malformed request. On the admin port the header is optional, so ' +
         'that load balancer health checks work.',
     }),
-    forwarded: withComputedDefault(
+    forwarded: withRuntimeDefault(
       choice(['replace', 'append', 'trust', 'strict'], {
         reload: true,
         help:
@@ -116,7 +116,7 @@ export const proxySection = section(
           'with proxy.auth, an access rule or confine_host, and otherwise replace.',
       }),
     ),
-    confineHost: withComputedDefault(
+    confineHost: withRuntimeDefault(
       flag({
         ifEmpty: 'deliberate',
         reload: true,

@@ -27,7 +27,7 @@ function serializeSection(section: Section, config: unknown): object {
  */
 function isForbiddenEmpty(setting: Setting, value: unknown): boolean {
   if (setting.node === 'section') return setting.options.isOmitted?.(value as never) === true
-  if (setting.node === 'field' && setting.hasComputedDefault === true) return value === undefined
+  if (setting.node === 'field' && setting.hasRuntimeDefault === true) return value === undefined
   if (setting.options.ifEmpty !== 'refused') return false
   return setting.node === 'field' ? setting.isEmpty(value) : (value as unknown[]).length === 0
 }

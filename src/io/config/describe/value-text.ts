@@ -5,7 +5,7 @@ import type { LeafSetting, List } from '../schema/section.ts'
 export function formatDefaultValue(setting: LeafSetting['setting']): string | undefined {
   if (setting.node === 'items') return undefined
   if (setting.node === 'list') return formatListDefault(setting)
-  if (setting.hasComputedDefault === true) return undefined
+  if (setting.hasRuntimeDefault === true) return undefined
   const { initial: defaultValue } = setting
   const hasNoDefault = setting.isEmpty(defaultValue) && !hasImplicitDefault(setting)
   return hasNoDefault ? undefined : String(setting.format(defaultValue))

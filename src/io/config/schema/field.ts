@@ -123,20 +123,20 @@ export interface Field<Value> extends FieldKind<Value> {
   readonly node: 'field'
   readonly options: FieldOptions
   readonly initial: Value
-  /** See `withComputedDefault`. */
-  readonly hasComputedDefault?: true
+  /** See `withRuntimeDefault`. */
+  readonly hasRuntimeDefault?: true
   isEmpty(value: Value): boolean
 }
 
 /**
- * Makes a field undefined while it is unset, because its default depends on other state. Its help
+ * Makes a field undefined while it is unset, because its default can change at run time. Its help
  * must describe that default. A printed configuration omits the unset field, so that loading the
  * output does not fix the value.
  */
-export function withComputedDefault<Value>(field: Field<Value>): Field<Value | undefined> {
+export function withRuntimeDefault<Value>(field: Field<Value>): Field<Value | undefined> {
   return {
     ...field,
-    hasComputedDefault: true,
+    hasRuntimeDefault: true,
     empty: undefined,
     initial: undefined,
     isEmpty: (value) => value === undefined,
