@@ -289,11 +289,11 @@ test('private keys are only exported in an encrypted backup, and restoring it av
   const run = async (verb: string, { addresses }: RunningServer) => {
     const url = `--server.url=http://${formatHostPort(addresses.admin)}`
     const given = [join(own, 'backup'), `--passphrase-file=${join(own, 'passphrase')}`, url]
-    expect(await new RunningProgram([BUNDLE, 'admin', verb, ...given]).ended).toMatchObject({
+    expect(await new RunningProgram([BUNDLE, 'backup', verb, ...given]).ended).toMatchObject({
       code: 0,
     })
   }
-  await run('export', node)
+  await run('create', node)
   const empty = makeStateDir()
   const { account_url: account } = await api.get('listCertificates')
   expect(account).toContain('/my-account/')
@@ -301,7 +301,7 @@ test('private keys are only exported in an encrypted backup, and restoring it av
   pebble.intercept = () => 'drop'
   const restored = await startMember('n2', [...flagsOf(pebble, empty), ...byDns(pebble)])
   await shows(restored, WILDCARD, { state: 'failing' })
-  await run('import', restored)
+  await run('restore', restored)
   expect(await visit(restored, pebble, 'a.piko.test')).toBe(502)
   expect(await new ApiClient(restored).get('listCertificates')).toMatchObject({
     account_url: account,

@@ -115,7 +115,8 @@ async function runAtNode(
     const url = `http://127.0.0.1:${Number(fields['admin-port'])}`
     const startBytes = await endOfStart(node.pid as number)
     const [cpuBeforeUs, startMs] = [await cpuUsOf(url), performance.now()]
-    const line = [piko, 'admin', word, join(folder, word), `--server.url=${url}`, '--output=json']
+    const verb = word === 'import' ? 'restore' : 'create'
+    const line = [piko, 'backup', verb, join(folder, word), `--server.url=${url}`, '--output=json']
     const command = promisify(execFile)(
       process.execPath,
       ['--require', join(folder, 'report.cjs'), ...line],

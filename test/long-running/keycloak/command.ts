@@ -90,7 +90,7 @@ const CHECKS: Record<string, Check<RealmSetup>> = {
     await logIn(page, setup, 'carol', WIKI)
     await page.waitForTimeout(ROUNDING_MS)
     const revoke = [
-      'admin',
+      'token',
       'revoke',
       '--sub=carol@example.com',
       `--server.url=http://127.0.0.1:${setup.adminPort}`,

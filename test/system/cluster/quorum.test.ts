@@ -83,9 +83,7 @@ test('a node with cluster.join has no quorum until it has reached a peer', async
   // A node that has not joined applies a write, but does not return the new key.
   const other = await startEnrollingNode('other')
   const joinKey = await makeJoinKey(other)
-  const { records } = await other.api.get('exportRecords', { body: {} })
-  const body = { records: records.filter(({ kind }) => kind === 'join-key') }
-  expect(await node.api.call('importRecords', { body })).toMatchObject({ status: 503 })
+  await node.server.components.records.restore(other.server.components.records.all(), false)
   await expect(enrollAt(node.url, 'pump-1', joinKey)()).rejects.toMatchObject(NO_MAJORITY)
   await startEnrollingNode('n1', [`--cluster.gossip.bind-addr=${gossip}`])
   expect(await outcomeOf(enrollAt(node.url, 'pump-1', joinKey))).toBe('enrolled')
