@@ -23,6 +23,7 @@ import type { Announcer } from '../cluster/membership/membership.ts'
 import type { NodeLimits } from '../ingress/limits/node-limits.ts'
 import type { AccessMethod, InternalHostHandler } from '../ingress/access/access-method.ts'
 import type { OpenConnections } from '../ingress/access/open-connections.ts'
+import type { ForwardingPolicy } from '../ingress/access/forwarding-policy.ts'
 import type { ImpliedRules } from '../ingress/access/rules/implied-rules.ts'
 import type { AccessRules } from '../ingress/access/rules/access-rules.ts'
 import type { HostDirectory } from '../ingress/hosts/host-directory.ts'
@@ -75,6 +76,7 @@ export interface NodeServices {
   readonly openConnections: OpenConnections
   readonly hosts: HostDirectory
   readonly accessRules: AccessRules
+  readonly forwarding: Pick<ForwardingPolicy, 'forwarded'>
   readonly impliedRules: Pick<ImpliedRules, 'update'>
   readonly publicOrigins: PublicOrigins
   readonly shareDomain: ShareDomain

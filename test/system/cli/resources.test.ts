@@ -75,6 +75,7 @@ test('every read fits 80 columns with names of 40 characters, and has JSON', asy
   const { node, piko, json, request } = await startFailing([
     ...release.flags,
     `--proxy.tcp-port-range=${port}-${port}`,
+    '--proxy.forwarded=replace',
   ])
   const joinKey = await piko(`join-key create --names ${NAME} --listen {name}--ssh`)
   expect(await outcomeOf(enrollAt(node.url, NAME, joinKey.trim()))).toBe('enrolled')

@@ -466,3 +466,21 @@ test('a port for DB reports that only db is online, until DB connects', async ()
   await serve(piko, startTcpAgent, { endpointId: 'DB' })
   await eventually(async () => expect((await piko.ports())[0].cause).toBeUndefined())
 })
+
+test('the operator is told when strict mode keeps a port from reaching an HTTP listener', async () => {
+  const [owner, other] = await startPair()
+  await serve(owner, startAgent)
+  await waitForEndpoint(other.node, 'n1')
+  await owner.open({ public: true })
+  await owner.api.get('putAccessRule', {
+    params: { name: 'a' },
+    body: { endpoint: 'a', allow: [] },
+  })
+
+  const reason = expect.stringContaining('refuses raw TCP connections')
+  expect(await owner.ports()).toMatchObject([{ cause: reason }])
+  expect((await owner.api.get('listProblems')).problems).toMatchObject([{ text: reason }])
+  expect(await owner.refusal({ public: true })).toEqual(reason)
+  const { warnings } = await other.api.get('openPort', { ...ONE, body: { public: true } })
+  expect(warnings).toEqual([reason])
+})

@@ -67,7 +67,7 @@ function describeRoute({ kind, rule, tcp }: Opening, rules: readonly AccessRule[
 
 function describeClients({ kind, rule, tcp }: Opening): string {
   const allowlists = [tcp?.port.networks ?? [], rule.networks].filter(({ length }) => length > 0)
-  const from = allowlists.map((cidrs) => ` from ${abridge(cidrs)}`).join(' and also')
+  const from = [...new Set(allowlists.map((cidrs) => ` from ${abridge(cidrs)}`))].join(' and also')
   if (kind === 'forward') return `anyone${from} whom the forward auth server accepts`
   return `${kind === 'preflight' ? 'only CORS preflights' : 'anyone'}${from}`
 }

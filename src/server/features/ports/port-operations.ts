@@ -34,6 +34,7 @@ import type { ListedPort, TcpPorts } from '../../proxy/tcp-ports.ts'
 import type { WriteResult } from '../../state/records/record-backend.ts'
 import type { NodeServices } from '../feature.ts'
 import { PORT } from './port-record.ts'
+import { findStrictModeRefusal, findStrictModeWarning } from './strict-mode.ts'
 
 /**
  * The cooldown before a closed port's number is reused, since its old clients may still reconnect.
@@ -155,7 +156,9 @@ const openPort = operation({
     if (error !== undefined) return error
     const incarnation = tenants.getIncarnation(tenant)
     const requestedPort = { endpointId: id, tenantId: tenant, incarnation, networks, isPublic }
-    const cause = diagnosePort(context.node, requestedPort)
+    const cause =
+      diagnosePort(context.node, requestedPort) ??
+      findStrictModeRefusal(context.node, requestedPort)
     if (cause !== undefined) return new ApiError('conflict', cause)
     const bypass = findPublicRule(context.node, requestedPort)
     if (bypass !== undefined) return bypass
@@ -176,6 +179,7 @@ const openPort = operation({
       ...(writeResult.warnings ?? []),
       failure ?? [],
       mismatch ?? [],
+      findStrictModeWarning(context.node, port) ?? [],
       ambiguousRangeWarnings('"networks"', networks),
     ].flat()
     return { ...address, ...writeResult, ...(warnings.length > 0 && { warnings }) }
@@ -355,6 +359,10 @@ function toPortDocument(context: PortContext, portEntry: ListedPort): PortDocume
     source: isFixed ? 'file' : 'api',
     networks: port.networks,
     public: port.isPublic,
-    cause: failure ?? diagnosePort(context.node, port) ?? findCaseMismatch(context.node, port),
+    cause:
+      failure ??
+      diagnosePort(context.node, port) ??
+      findStrictModeRefusal(context.node, port) ??
+      findCaseMismatch(context.node, port),
   }
 }

@@ -7,6 +7,7 @@ import { recordHandler } from '../../state/records/record-kind.ts'
 import { defineFeature, type NodeServices } from '../feature.ts'
 import { PORT_OPERATIONS, findCaseMismatch } from './port-operations.ts'
 import { PORT } from './port-record.ts'
+import { findStrictModeRefusal } from './strict-mode.ts'
 
 /** How often the node checks for closed or expired ports. */
 const CHECK_INTERVAL_MS = 500
@@ -61,7 +62,10 @@ export const ports = defineFeature({
 function findPortProblems(node: NodeServices): ProblemDetails[] {
   return node.proxy.tcpPorts.list().flatMap(({ port, number, isFixed, failure }) => {
     const cause =
-      failure ?? (isFixed ? diagnosePort(node, port) : undefined) ?? findCaseMismatch(node, port)
+      failure ??
+      (isFixed ? diagnosePort(node, port) : undefined) ??
+      findStrictModeRefusal(node, port) ??
+      findCaseMismatch(node, port)
     if (cause === undefined) return []
     const name = displayName(node.tenants.toRouteKey(port.tenantId, port.endpointId))
     return {
