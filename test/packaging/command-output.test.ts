@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process'
 import { existsSync, mkdtempSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { BUNDLE } from '../support/piko/running-program.ts'
@@ -11,16 +11,17 @@ import { BUNDLE } from '../support/piko/running-program.ts'
 const LISTENERS = 500
 
 /** Runs `piko config check` on a long file; its exit code is the last line of `stderr`. */
-async function checkInto(redirection: string) {
-  const file = join(mkdtempSync(join(tmpdir(), 'piko-output-')), 'agent.yaml')
+async function checkInto(redirection: string, setup = ':') {
+  const cwd = mkdtempSync(join(tmpdir(), 'piko-output-'))
+  const file = join(cwd, 'agent.yaml')
   const listeners = Array.from({ length: LISTENERS }, (_, i) => ({
     endpoint_id: `e${i}`,
     addr: 3000,
   }))
   writeFileSync(file, JSON.stringify({ listeners }, undefined, 1))
-  const script = `exec 3>&2; { "$@"; echo "exit $?" >&3; } ${redirection}`
-  const command = [process.execPath, BUNDLE, 'config', 'check', 'agent', file]
-  return promisify(execFile)('sh', ['-c', script, 'sh', ...command])
+  const script = `${setup}; exec 3>&2; { "$@"; echo "exit $?" >&3; } ${redirection}`
+  const command = [process.execPath, resolve(BUNDLE), 'config', 'check', 'agent', file]
+  return promisify(execFile)('sh', ['-c', script, 'sh', ...command], { cwd })
 }
 
 /** The shell reads a byte at a time, so the pipe is full when the command is done. */
@@ -47,3 +48,8 @@ test.runIf(existsSync('/dev/full'))(
     expect(stderr).toMatch(/^piko: failed to write output: .*ENOSPC.*\nexit 1\n$/)
   },
 )
+
+test('output that only partly fits in its file is an error', async () => {
+  const { stderr } = await checkInto('> output', 'ulimit -f 1')
+  expect(stderr).toMatch(/^piko: failed to write output: .*EFBIG.*\nexit 1\n$/)
+})
