@@ -195,7 +195,13 @@ module.exports = {
     forbid(
       'own-http2',
       'Use core/http2. Only the bridge to HTTP/2 servers in SDK programs may import node:http2.',
-      { path: '^src/', pathNot: [TESTS, '^src/io/net/pool/http2-(bridge|response-body)\\.ts$'] },
+      {
+        path: '^src/',
+        pathNot: [
+          TESTS,
+          '^src/io/net/pool/(http2-bridge|http2-response-body|idle-http2-sessions)\\.ts$',
+        ],
+      },
       { path: '^(node:)?http2$', dependencyTypes: ['core'] },
     ),
     forbid(

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import type { ServerResponse } from 'node:http'
-import { createServer } from 'node:http2'
+import { constants, createServer } from 'node:http2'
 import { type AddressInfo, connect } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { expect, onTestFinished, test, vi } from 'vitest'
@@ -77,4 +77,40 @@ test('a complete but paused response can still be read after its connection clos
   const { connection, received } = await startPaused()
   connection.destroy()
   expect(await received.text()).toBe('tail')
+})
+
+/** Starts an echo server behind a bridge, and leaves one idle session. */
+async function startWithIdleSession() {
+  const sessions = []
+  const server = createServer((request, response) => request.pipe(response))
+  server.on('session', (session) => sessions.push(session))
+  const { bridge, url } = await start((connection) => server.emit('connection', connection))
+  const echo = async (body) => (await fetch(url, { method: 'POST', body })).text()
+  await echo('first')
+  await new Promise((resolve) => sessions[0].ping(resolve))
+  return { server, bridge, sessions, echo }
+}
+
+test.each([0, 5, 2_000_000])(
+  'a request of %i bytes that meets a GOAWAY is retried',
+  async (size) => {
+    const { server, bridge, sessions, echo } = await startWithIdleSession()
+    const handled = vi.fn()
+    server.on('request', handled)
+    bridge.prependOnceListener('request', () => sessions[0].close())
+    const body = 'abcde'.repeat(size / 5)
+    expect((await echo(body)) === body).toBe(true)
+    expect([sessions.length, handled.mock.calls.length]).toEqual([2, 1])
+  },
+)
+
+test.each([
+  ['refuses is retried only once', constants.NGHTTP2_REFUSED_STREAM, 2],
+  ['may have processed is not retried', constants.NGHTTP2_INTERNAL_ERROR, 1],
+])('a request that the server %s', async (_, code, attemptCount) => {
+  const { server, echo } = await startWithIdleSession()
+  const reset = vi.fn((stream) => stream.on('error', () => {}).close(code))
+  server.removeAllListeners('stream').on('stream', reset)
+  await expect(echo('second')).rejects.toThrow('fetch failed')
+  expect(reset).toHaveBeenCalledTimes(attemptCount)
 })
