@@ -1,6 +1,7 @@
 import { isIP } from 'node:net'
 import type { Stream } from '#core/yamux/session.ts'
 import { ClientAddressReader } from './client-address.ts'
+import { HttpServerAdapter } from './http-server-adapter.ts'
 import { StreamDuplex } from './stream-duplex.ts'
 import type { StreamDuplexOptions } from './stream-duplex.ts'
 
@@ -31,10 +32,12 @@ export class Connection extends StreamDuplex {
    */
   remoteAddress: string | undefined
   private addressReader: ClientAddressReader | undefined
+  private readonly httpAdapter: HttpServerAdapter
 
   /** @internal */
   constructor(stream: Stream, options: ConnectionOptions) {
     super(stream, options)
+    this.httpAdapter = new HttpServerAdapter(this, stream)
     this.endpoint = options.endpoint
     this.id = options.id
     this.remoteAddress = options.tunnelPeer
@@ -55,9 +58,21 @@ export class Connection extends StreamDuplex {
     return family === 0 ? undefined : `IPv${family}`
   }
 
+  /** @internal node:http calls this after its last response, even if the request is unread. */
+  destroySoon(): void {
+    this.httpAdapter.onLastResponse()
+  }
+
   protected override received(bytes: Uint8Array): void {
     if (this.addressReader !== undefined) this.readAddress(this.addressReader, bytes)
     super.received(bytes)
+    this.httpAdapter.onData()
+  }
+
+  /** @internal */
+  protected override onPeerEnd(): void {
+    super.onPeerEnd()
+    this.httpAdapter.onPeerEnd()
   }
 
   private readAddress(addressReader: ClientAddressReader, bytes: Uint8Array): void {

@@ -10,8 +10,11 @@ export type {
   TokenSource,
   UrlOption,
 } from './connect/connect-options.ts'
-export { dial, DialledConnection } from './dial.ts'
+export { dial } from './dial.ts'
+export type { TlsDialOptions } from './dial.ts'
+export { DialledConnection } from './dialled-connection.ts'
 export { EndpointAgent } from './endpoint-agent.ts'
+export type { EndpointAgentOptions } from './endpoint-agent.ts'
 export { endpointConnector } from './endpoint-connector.ts'
 export type { EndpointConnector } from './endpoint-connector.ts'
 export type { HttpDialOptions } from './endpoint-name.ts'

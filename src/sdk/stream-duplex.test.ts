@@ -1,5 +1,4 @@
 import { once } from 'node:events'
-import { createServer } from 'node:http'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { expect, onTestFinished, test, vi } from 'vitest'
@@ -29,7 +28,7 @@ test.each([
 })
 
 /** A connection whose peer returns no flow-control credit, so that every write waits. */
-function openStalled() {
+function openStalled({ allowHalfOpen = true } = {}) {
   let handler
   const stream = {
     attach: (next) => (handler = next),
@@ -39,7 +38,7 @@ function openStalled() {
     end() {},
     resetAfterData() {},
   }
-  const connection = new StreamDuplex(stream, { allowHalfOpen: true }).on('error', () => {})
+  const connection = new StreamDuplex(stream, { allowHalfOpen }).on('error', () => {})
   onTestFinished(() => void connection.destroy())
   const reset = () => handler.reset(new YamuxError('reset', undefined, { isAfterData: true }))
   return { connection, stream, handler, reset }
@@ -56,64 +55,6 @@ test.each([
   expect(await Promise.all(writes)).toMatchObject([{ code: 'reset' }, { code: 'reset' }])
 })
 
-test('StreamDuplex: node:http does not report an interrupted response as sent', async () => {
-  const { connection, handler, reset } = openStalled()
-  const server = createServer()
-  server.emit('connection', connection)
-  const requested = once(server, 'request')
-  handler.data(Buffer.from('GET / HTTP/1.1\r\nHost: a\r\n\r\n'))
-  const [, response] = await requested
-  const isFinished = new Promise((resolve) => {
-    response.once('close', () => resolve(response.writableFinished)).end('body')
-  })
-  reset()
-  expect(await isFinished).toBe(false)
-})
-
-test('StreamDuplex: closes after the last response, although pipelined requests wait', async () => {
-  const { connection, stream, handler } = openStalled()
-  const server = createServer((_, response) => {
-    response.setHeader('connection', 'close').end(Buffer.alloc(100_000))
-  })
-  server.emit('connection', connection)
-  for (let i = 0; i < 4; i++) {
-    handler.data(Buffer.from('GET / HTTP/1.1\r\nHost: a\r\n\r\n'))
-    await new Promise(setImmediate)
-  }
-  expect(connection.readableLength).toBeGreaterThan(0)
-  stream.peerEnded = true
-  handler.end()
-  stream.write = () => true
-  handler.drain()
-  await once(connection, 'close')
-})
-
-test('StreamDuplex: closes after the peer has ended an unread HEAD request', async () => {
-  const { connection, stream, handler } = openStalled()
-  createServer().emit('connection', connection)
-  handler.data(Buffer.from('HEAD / HTTP/1.1\r\nHost: a\r\nContent-Length: 200000\r\n\r\n'))
-  for (let i = 0; i < 2; i++) {
-    await new Promise(setImmediate)
-    handler.data(Buffer.alloc(100_000))
-  }
-  expect(connection.readableLength).toBe(100_000)
-  stream.peerEnded = true
-  handler.end()
-  await once(connection, 'close')
-})
-
-test('StreamDuplex: limits the unread data that it accepts after the last response', async () => {
-  const { connection, stream, handler } = openStalled()
-  connection.destroySoon()
-  const receive = async () => {
-    stream.receivedBytes += 400_000
-    handler.data(Buffer.alloc(400_000))
-    await new Promise(setImmediate)
-    return connection.readableLength
-  }
-  expect([await receive(), await receive()]).toEqual([0, 400_000])
-})
-
 test('StreamDuplex: an upload fails if the peer resets it and its reply is unread', async () => {
   const { connection, handler, reset } = openStalled()
   connection.pause()
@@ -124,4 +65,52 @@ test('StreamDuplex: an upload fails if the peer resets it and its reply is unrea
   await new Promise(setImmediate)
   expect(String(connection.read())).toBe('full')
   await expect(upload).rejects.toMatchObject({ code: 'reset' })
+})
+
+/** A connection that has received a reply and a FIN, and whose peer was then destroyed. */
+function openAbandoned({ allowHalfOpen }) {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+  onTestFinished(() => void vi.useRealTimers())
+  const { connection, handler, reset } = openStalled({ allowHalfOpen })
+  const events = []
+  for (const name of ['end', 'finish', 'error']) connection.on(name, () => events.push(name))
+  const closed = new Promise((resolve) => connection.once('close', () => resolve(events)))
+  handler.data(Buffer.from('reply'))
+  handler.end()
+  reset()
+  return { connection, closed }
+}
+
+const writeTwice = (connection) => connection.write('a', () => connection.write('b'))
+
+test.each([
+  ['only reads closes cleanly', false, () => {}, ['end', 'finish']],
+  ['writes once closes cleanly', false, (connection) => connection.write('a'), ['end', 'finish']],
+  ['writes twice gets an error', false, writeTwice, ['end', 'error']],
+  ['stays half-open gets an error', true, () => {}, ['end', 'error']],
+  [
+    'is half-open and ends closes cleanly',
+    true,
+    (connection) => connection.end(),
+    ['finish', 'end'],
+  ],
+])(
+  "StreamDuplex: after the peer's FIN and reset, a side that %s",
+  async (_, allowHalfOpen, step, events) => {
+    const { connection, closed } = openAbandoned({ allowHalfOpen })
+    step(connection)
+    await new Promise(setImmediate)
+    expect(String(connection.read())).toBe('reply')
+    expect([await closed, vi.getTimerCount()]).toEqual([events, 0])
+  },
+)
+
+test("StreamDuplex: after the peer's FIN and reset, fails once nothing is read for 10 s", async () => {
+  const { connection, closed } = openAbandoned({ allowHalfOpen: false })
+  for (const letter of 'rep') {
+    vi.advanceTimersByTime(9_999)
+    expect([connection.destroyed, String(connection.read(1))]).toEqual([false, letter])
+  }
+  vi.advanceTimersByTime(10_000)
+  expect(await closed).toEqual(['error'])
 })

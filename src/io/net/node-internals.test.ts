@@ -124,7 +124,7 @@ test('a TLS handle inherits hasPendingRead, so an own property can hide it', asy
   expect(Object.hasOwn(client._handle, 'hasPendingRead')).toBe(false)
 })
 
-// stream-duplex.ts
+// http-server-adapter.ts
 test('node:http sets _paused on a socket while it holds back pipelined requests', async () => {
   const socket = new Duplex({ read() {}, write() {} })
   const server = createHttpServer()
@@ -140,7 +140,7 @@ test('node:http sets _paused on a socket while it holds back pipelined requests'
   expect([await request(), await request()]).toEqual([false, true])
 })
 
-// stream-duplex.ts
+// http-server-adapter.ts
 test('_httpMessage of a socket is its current node:http response', async () => {
   const socket = new Duplex({ read() {}, write() {} })
   const server = createHttpServer()
@@ -151,7 +151,7 @@ test('_httpMessage of a socket is its current node:http response', async () => {
   expect(socket._httpMessage.req).toBe(request)
 })
 
-// stream-duplex.ts
+// http-server-adapter.ts
 test('node:http calls destroySoon after the last response on a socket', async () => {
   const socket = new Duplex({ read() {}, write: (_chunk, _encoding, done) => done() })
   socket.destroySoon = vi.fn()

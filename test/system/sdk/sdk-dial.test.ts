@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import { createServer, get } from 'node:http'
 import type { IncomingMessage } from 'node:http'
+import { createServer as createHttpsServer, get as getHttps } from 'node:https'
 import { createServer as createTcpServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
 import { buffer, text } from 'node:stream/consumers'
@@ -12,6 +13,7 @@ import { readCertificate, TestCa } from '../../support/tls/certificates.ts'
 import { LogWatch } from '../../support/piko/log-watch.ts'
 import { ENDPOINT, pikoWithHttpService } from '../../support/piko/piko.ts'
 import { startListener, startNode } from '../../support/piko/sdk.ts'
+import { eventually } from '../../support/runner/eventually.ts'
 import { makeSigningKey, signToken } from '../../support/auth/token-keys.ts'
 
 /** Connections of the SDK to endpoints, and what HTTP clients make of them. */
@@ -271,4 +273,71 @@ test('HTTP clients get the Piko error code when an endpoint is unreachable', asy
   await expect(fetch('https://unserved/', { dispatcher })).rejects.toMatchObject({
     cause: { code: 'invalid-option' },
   })
+})
+
+async function startHttps() {
+  const { url, dialUrl } = await startNode()
+  const authority = new TestCa()
+  const server = createHttpsServer(readCertificate(authority.issue()), (_, response) =>
+    response.end(Buffer.alloc(100_000)),
+  )
+  const listener = (await startListener(url)).serve(server)
+  return { listener, url: dialUrl, rootCas: authority.pem }
+}
+
+test.each(['end', 'destroySoon'])(
+  'serviceTls: a late reader gets the reply before `%s`',
+  async (close) => {
+    const { url, dialUrl } = await startNode()
+    const authority = new TestCa()
+    const server = createTlsServer(readCertificate(authority.issue()), (tls) => {
+      tls.write('reply')
+      tls[close]()
+    })
+    const listener = (await startListener(url)).serve(server)
+    const serviceTls = { rootCas: authority.pem, serverName: 'localhost' }
+    const socket = await dial(ENDPOINT, { url: dialUrl, serviceTls })
+    const connection = socket._handle._parentWrap.stream
+    await eventually(() => expect(connection.readableEnded).toBe(true))
+    if (close === 'destroySoon')
+      await eventually(() => expect(connection.stream.isClosed).toBe(true))
+    await new Promise(setImmediate)
+    let reply = ''
+    await once(
+      socket.on('data', (chunk) => (reply += chunk)),
+      'close',
+    )
+    expect(reply).toBe('reply')
+    await eventually(() => expect(listener.connectionCount).toBe(0))
+  },
+)
+
+test('serviceTls: EndpointAgent sends HTTPS requests', async () => {
+  const { listener, url, rootCas } = await startHttps()
+  const agent = new EndpointAgent({ url, endpoint: ENDPOINT, serviceTls: { rootCas } })
+  const [response] = await once(getHttps('https://localhost/', { agent }), 'response')
+  expect((await buffer(response)).length).toBe(100_000)
+  await eventually(() => expect(listener.connectionCount).toBe(0))
+})
+
+test("serviceTls: the dial fails unless the service's certificate matches", async () => {
+  const { listener, url, rootCas } = await startHttps()
+  await expect(dial(ENDPOINT, { url, serviceTls: { rootCas } })).rejects.toMatchObject({
+    code: 'unreachable',
+    cause: { code: 'ERR_TLS_CERT_ALTNAME_INVALID' },
+  })
+  await eventually(() => expect(listener.connectionCount).toBe(0))
+})
+
+test.each([
+  ['after `connect` and `end`', 'ECONNRESET', (socket) => socket.connect().end('x')],
+  ['after only `connect`', 'reset', (socket) => socket.connect().write('x')],
+  ['after only `end`', 'reset', (socket) => socket.end('x')],
+])('a reset %s has the code %s', async (_, code, step) => {
+  const { url, dialUrl } = await startNode()
+  const listener = await startListener(url)
+  listener.on('connection', (connection) => connection.once('data', () => connection.destroy()))
+  const socket = await dial(ENDPOINT, { url: dialUrl })
+  step(socket)
+  expect((await once(socket, 'error'))[0].code).toBe(code)
 })

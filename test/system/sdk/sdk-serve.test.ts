@@ -1,4 +1,5 @@
 import { once } from 'node:events'
+import { buffer } from 'node:stream/consumers'
 import { brotliCompressSync, deflateSync, gzipSync, gunzipSync } from 'node:zlib'
 import { Hono } from 'hono'
 import { expect, test } from 'vitest'
@@ -6,6 +7,7 @@ import { HttpService } from '../../support/http/http-service.ts'
 import { send } from '../../support/http/http-client.ts'
 import { LogWatch } from '../../support/piko/log-watch.ts'
 import { dialPort, ENDPOINT } from '../../support/piko/piko.ts'
+import { eventually } from '../../support/runner/eventually.ts'
 import { fetchEndpoint, startNode, startServing } from '../../support/piko/sdk.ts'
 
 /** Fetch handlers as upstreams: `serve`. */
@@ -265,3 +267,51 @@ test.each([
   const [{ reason } = { reason: undefined }] = logger.fieldsOf('request handler failed')
   expect(reason).toContain(what === 'longer' ? 'longer than' : 'ended after 4 bytes')
 })
+
+test.each([1_000, 3_000_000])('a handler can read %i bytes from `incoming` late', async (size) => {
+  const { node } = await startNode()
+  await serveOn(node, async (_, { incoming }) => {
+    await eventually(() => expect(incoming.readableLength).toBeGreaterThan(0))
+    let byteCount = 0
+    await once(
+      incoming.on('data', ({ length }) => (byteCount += length)),
+      'end',
+    )
+    return Response.json(byteCount)
+  })
+  const response = await fetchEndpoint(node, '/', { method: 'POST', body: Buffer.alloc(size) })
+  expect(await response.json()).toBe(size)
+})
+
+test.each([
+  [1024 * 1024, 1024 * 1024],
+  [1024 * 1024 + 1, 'TypeError'],
+])(
+  'a Request never has a truncated body after `incoming` gave out %i bytes',
+  async (size, result) => {
+    const { node } = await startNode()
+    await serveOn(node, async (request, { incoming }) => {
+      await buffer(incoming)
+      return Response.json(
+        await request.text().then(
+          ({ length }) => length,
+          ({ name }) => name,
+        ),
+      )
+    })
+    const response = await fetchEndpoint(node, '/', { method: 'POST', body: Buffer.alloc(size) })
+    expect(await response.json()).toBe(result)
+  },
+)
+
+test.each(['GET', 'HEAD'])(
+  'header bytes above 127 are unchanged in a %s response',
+  async (method) => {
+    const { node } = await startNode()
+    const value = Buffer.from('attachment; filename="café.pdf"').toString('latin1')
+    const headers = { 'content-disposition': value, 'content-length': '2', 'x-name': value }
+    await serveOn(node, () => new Response('ok', { headers }))
+    const response = await fetchEndpoint(node, '/', { method })
+    expect(Object.fromEntries(response.headers)).toMatchObject(headers)
+  },
+)
