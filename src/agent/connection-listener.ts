@@ -55,7 +55,7 @@ export abstract class ConnectionListener implements TunnelGroupHandler {
     return this.connections.size
   }
 
-  reapAbandonedConnections(): void {
+  prepareShutdown(): void {
     this.connections.start()
   }
 
@@ -68,7 +68,7 @@ export abstract class ConnectionListener implements TunnelGroupHandler {
    * those that the client has abandoned.
    */
   async drain(): Promise<void> {
-    this.reapAbandonedConnections()
+    this.prepareShutdown()
     const tunnelsDrained = this.tunnels.drain()
     if (this.exchangeCount > 0) {
       await new Promise<void>((resolve) => {

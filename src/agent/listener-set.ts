@@ -48,8 +48,8 @@ export interface AgentListener {
   start(): void
   /** Network listeners only: applies a new allowlist immediately, including to open connections. */
   setAllowlist?(allowlistSettings: AllowlistSettings): void
-  /** Starts resetting connections that the client has half-closed and that are idle. */
-  reapAbandonedConnections(): void
+  /** Ends what a shutdown must not wait for: late uploads, and idle half-closed connections. */
+  prepareShutdown(): void
   /** Stops accepting requests. Resolves once in-flight requests are done. */
   drain(): Promise<void>
   /** Aborts all in-flight requests. */

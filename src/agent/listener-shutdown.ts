@@ -80,7 +80,7 @@ export class ListenerShutdown {
   /** Serves an endpoint until its existing work is done, or drains it if it has a replacement. */
   private async keepServing(group: ListenerGroup, drain: ServingDrain): Promise<void> {
     const { gracePeriodMs, shouldCloseIdle = false, shouldRefuseNew = false } = this.options
-    for (const listener of group) listener.reapAbandonedConnections()
+    for (const listener of group) listener.prepareShutdown()
     for (const session of getSessions(group)) session.closeWhenUnresponsive()
     const workDone = drain.waitForExistingWork({ gracePeriodMs, shouldCloseIdle })
     if (shouldRefuseNew) void this.stopAccepting(group)

@@ -47,6 +47,14 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     tests: [ABANDONED],
   },
   {
+    name: 'late-upload-frees-its-slot',
+    file: 'src/server/proxy/exchange/http-exchange.ts',
+    search: '    if (this.isCloseDeferred) return\n',
+    replace: '',
+    why: 'An upload that continues after its response escapes quotas and revocation.',
+    tests: ['test/system/http/late-uploads.test.ts'],
+  },
+  {
     name: 'credit-kept-back',
     file: 'src/core/yamux/flow-control.ts',
     search: 'if (consumedBytes * 2 < this.sizeBytes -',

@@ -83,9 +83,9 @@ export class NetworkListener extends ConnectionListener {
     this.gate.replace(allowlistSettings)
   }
 
-  override reapAbandonedConnections(): void {
-    this.services.reapAbandonedConnections()
-    super.reapAbandonedConnections()
+  override prepareShutdown(): void {
+    this.services.prepareShutdown()
+    super.prepareShutdown()
   }
 
   override close(): void {

@@ -140,8 +140,8 @@ export class NetworkServices {
     return message
   }
 
-  /** Starts closing upgraded connections whose client has disconnected. */
-  reapAbandonedConnections(): void {
+  /** Ends late uploads, and starts closing upgraded connections whose client has disconnected. */
+  prepareShutdown(): void {
     this.upgradedConnections.start()
   }
 

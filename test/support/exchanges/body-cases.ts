@@ -170,6 +170,17 @@ export const BODY_CASES: ExchangeCases = {
     await peer.ending()
   },
 
+  'the rest of an upload reaches a service that has answered with 2xx': async (fixture) => {
+    const { client, peer } = await fixture.open('PUT', { 'content-length': '1000000' })
+    peer.send('HTTP/1.1 202 Accepted\r\nContent-Length: 2\r\n\r\nok')
+    expect([(await client.head()).status, await client.take(2)]).toEqual([202, 'ok'])
+    const body = Buffer.alloc(1_000_000, 'late')
+    client.sender.write(body)
+    client.sender.end()
+    expect((await peer.bytes(body.length)).equals(body)).toBe(true)
+    await peer.ending()
+  },
+
   'an early response arrives during a large upload, even if the service closes': async (
     fixture,
   ) => {

@@ -9,6 +9,7 @@ import type { YamuxError } from '#core/yamux/errors.ts'
 import type { Stream, StreamHandler } from '#core/yamux/session.ts'
 import { NOOP_STREAM_HANDLER } from '../../base/upstreams/connection-pin.ts'
 import type { TrafficKind, LocalUpstream } from '../../base/upstreams/upstream.ts'
+import { guardLateUpload } from './late-upload-guard.ts'
 import { PlainRequestConverter } from './plain-request.ts'
 import { RelayVerdict, RETRY_HERE } from './preamble.ts'
 import type { RelaySpan } from './relay-span.ts'
@@ -19,7 +20,7 @@ interface SplicedTunnel {
   splicedHandlers: SplicedHandlers
 }
 
-type SplicedUpstream = Pick<LocalUpstream, 'confirms' | 'onDeclined' | 'isBusy'>
+type SplicedUpstream = Pick<LocalUpstream, 'confirms' | 'onDeclined' | 'isBusy' | 'isActive'>
 
 /** Decides whether the node has the memory to relay a response, given its first bytes. */
 export type RelayAdmission = (method: string, response: Uint8Array, client: string) => boolean
@@ -99,7 +100,16 @@ export class FirstResponseHandler implements StreamHandler {
     this.splicedTunnel = { tunnel, splicedHandlers }
     if (kind === 'connection') this.watchConnection(this.splicedTunnel)
     tunnel.attach(this)
-    const { handlerA } = this.splicedTunnel.splicedHandlers
+    // Upgraded connections are exempt, since they may carry data long after the service's FIN.
+    const handlerA =
+      kind === 'request' && this.method !== 'GET'
+        ? guardLateUpload({
+            relayStream,
+            tunnel,
+            ...splicedHandlers,
+            isDraining: () => upstream.isActive === false && this.connection === undefined,
+          })
+        : this.splicedTunnel.splicedHandlers.handlerA
     const fromRelay = stripsLateTrailers
       ? new PlainRequestConverter(relayStream, tunnel, handlerA)
       : handlerA

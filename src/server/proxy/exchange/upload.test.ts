@@ -16,7 +16,11 @@ const streamInto = (pieces: Uint8Array[]) =>
   ({ write: (piece: Uint8Array) => pieces.push(piece) > 0 }) as Stream
 
 test('Upload: if the end of a body arrives while waiting for a retry, it is buffered even above the replay buffer limit', () => {
-  const upload = new Upload(BODY, streamInto([]), { framing: 'chunked', onData: () => {} })
+  const upload = new Upload(BODY, streamInto([]), {
+    framing: 'chunked',
+    onData: () => {},
+    onDone() {},
+  })
   upload.data(new Uint8Array(65_526))
   expect(upload.rewind()).toBe(true)
   upload.end([])
@@ -29,7 +33,7 @@ test.each([
   ['length', 'length-and-trailers', 'hia: b\r\n\r\n'],
   ['length-and-trailers', 'length', 'hi'],
 ] as const)('Upload: a body sent as %s is replayed as %s', (framing, next, text) => {
-  const upload = new Upload(BODY, streamInto([]), { framing, onData: () => {} })
+  const upload = new Upload(BODY, streamInto([]), { framing, onData: () => {}, onDone() {} })
   upload.data(Buffer.from('hi'))
   upload.end(['a', 'b'])
   upload.rewind()

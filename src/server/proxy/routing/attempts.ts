@@ -193,8 +193,9 @@ export class Attempts implements WithDeadline, WorkProgress {
     return this.state === 'closed'
   }
 
+  /** Whether a shutdown need not wait for this request. */
   get isComplete(): boolean {
-    return this.isClosed
+    return this.isClosed || this.exchange.isOnlyUploading === true
   }
 
   get isOpenEnded(): boolean {

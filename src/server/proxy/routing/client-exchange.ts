@@ -47,6 +47,8 @@ export interface ClientExchange extends StreamHandler {
    */
   readonly requestBytes: number
   readonly responseBytes: number
+  /** True if the client has its response, and only a late upload keeps the request open. */
+  readonly isOnlyUploading?: boolean
 }
 
 /** The result of a request, for metrics and the access log. */

@@ -1,0 +1,34 @@
+import { YamuxError } from '#core/yamux/errors.ts'
+import type { Stream, StreamHandler } from '#core/yamux/session.ts'
+
+interface GuardedSplice {
+  readonly relayStream: Stream
+  readonly tunnel: Stream
+  /** The splice's handlers for the relay stream and for the tunnel stream. */
+  readonly handlerA: StreamHandler
+  readonly handlerB: StreamHandler
+  readonly isDraining: () => boolean
+}
+
+/**
+ * Stops a relayed upload that continues after its response, once the tunnel is draining. The
+ * relaying node cannot see that drain, and would keep the listener from closing. Returns the relay
+ * stream's new handler.
+ */
+export function guardLateUpload(splice: GuardedSplice): StreamHandler {
+  const { relayStream, tunnel, handlerA, handlerB, isDraining } = splice
+  const handler: StreamHandler = {
+    data: (bytes) => {
+      handlerA.data(bytes)
+      if (!tunnel.peerEnded || tunnel.isClosed || !isDraining()) return
+      tunnel.reset()
+      handlerB.reset(new YamuxError('ended'))
+      relayStream.finish()
+    },
+    end: () => handlerA.end(),
+    drain: () => handlerA.drain(),
+    reset: (error) => handlerA.reset(error),
+  }
+  relayStream.attach(handler)
+  return handler
+}
