@@ -76,7 +76,7 @@ export function getHint(reason: PikoError, credentials: Credentials): string | u
     case 'host-not-permitted':
       return HOST_HINT
     case 'http-only-endpoint':
-      return 'send HTTP requests directly to the proxy port, with x-piko-endpoint, or use a tcp listener'
+      return 'send HTTP requests to the proxy port with x-piko-endpoint, or use a tcp listener'
     default:
       return undefined
   }
