@@ -63,3 +63,25 @@ test('a late upload counts as in flight until its client leaves', async () => {
   client.reset()
   await eventually(async () => expect(await metricOf(node, IN_FLIGHT)).toBe(0))
 })
+
+test("a client's next request does not wait for a service that never reads its upload", async () => {
+  const [node] = await startCluster(1)
+  const listener = await startListener(`http://127.0.0.1:${node.addresses.upstream.port}`)
+  // A paused request is not discarded, and keeps its stream's window full.
+  listener.serve(
+    createServer((request, response) => {
+      request.once('data', () => request.pause())
+      response.end(request.method)
+    }),
+  )
+  await node.log.logged('upstream connected')
+  // The pause that ends a late upload is counted by an interval.
+  vi.useFakeTimers({ toFake: ['setInterval'] })
+  onTestFinished(() => void vi.useRealTimers())
+  const client = await dialPort(node.addresses.proxy)
+  const head = (method) => `${method} / HTTP/1.1\r\nHost: a\r\nx-piko-endpoint: ${ENDPOINT}\r\n`
+  client.send(`${head('PUT')}Content-Length: 3000000\r\n\r\n${'x'.repeat(3_000_000)}`)
+  expect(String((await client.message()).body)).toBe('PUT')
+  client.send(`${head('GET')}\r\n`)
+  expect(String((await client.message()).body)).toBe('GET')
+})
