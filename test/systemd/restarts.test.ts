@@ -99,9 +99,10 @@ beforeAll(async () => {
   await server.must(`/opt/0.4.0 init --dir /srv/piko --domain ${DOMAIN} --email ops@example.com \\
     --acme.directory ${pebble.directory} --acme.root-cas /etc/pebble.pem`)
   await install('server', '0.4.0')
+  // The installed command is that of 0.4.0.
   const token = 'piko token create --key-file /srv/piko/signing.pem --sub me'
   await server.must(`export PIKO_ADMIN_TOKEN=$(cat /srv/piko/admin.token)
-    for name in app shop; do piko rule set $name --endpoint $name --allow public; done
+    for name in app shop; do piko admin set-rule $name --endpoint $name --allow public; done
     ${token} --connect app--ssh > client.token
     ${token} --listen '*' --hosts app.customer.com > agent.token
     mkdir -p .ssh; ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519`)
