@@ -92,7 +92,8 @@ async function start(route, config) {
 test('rules are previewed, saved and deleted, and a port is opened for an hour', async () => {
   const { port } = await freePorts('port')
   const ui = await start(`endpoints/${ENDPOINT}`, {
-    proxy: { auth, tcp_port_range: `${port}-${port}` },
+    // Strict mode would refuse a TCP port for this HTTP listener.
+    proxy: { auth, forwarded: 'replace', tcp_port_range: `${port}-${port}` },
   })
   const { node, api, page, dialog, press, submit, fill, row, command, run } = ui
   await startAgent(node.addresses.upstream, await HttpService.start((_, out) => void out.end()))

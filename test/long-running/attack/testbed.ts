@@ -37,6 +37,8 @@ export class Testbed {
         access_log: { disable: true },
         trusted_proxies: [ADDRESSES.trustedProxy],
         access: [{ endpoint: 'guarded', allow: ['basic'], users_file: users }],
+        // Strict mode would refuse the attacks that use the TCP route.
+        forwarded: 'replace',
       },
       upstream: { limits: LIMITS },
       admin: { limits: LIMITS },
