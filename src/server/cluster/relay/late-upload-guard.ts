@@ -11,9 +11,9 @@ interface GuardedSplice {
 }
 
 /**
- * Stops a relayed upload that continues after its response, once the tunnel is draining. The
- * relaying node cannot see that drain, and would keep the listener from closing. Returns the relay
- * stream's new handler.
+ * Stops a relayed upload that continues after its response, once the tunnel is draining or the
+ * listener leaves the end of it unread. The relaying node can see neither, and the listener's
+ * connection would stay open. Returns the relay stream's new handler.
  */
 export function guardLateUpload(splice: GuardedSplice): StreamHandler {
   const { relayStream, tunnel, handlerA, handlerB, isDraining } = splice
@@ -25,7 +25,11 @@ export function guardLateUpload(splice: GuardedSplice): StreamHandler {
       handlerB.reset(new YamuxError('ended'))
       relayStream.finish()
     },
-    end: () => handlerA.end(),
+    end: () => {
+      handlerA.end()
+      // Unlike `end`, `finish` gives up if the listener never reads the queued bytes.
+      if (tunnel.peerEnded && tunnel.queuedBytes > 0) tunnel.finish()
+    },
     drain: () => handlerA.drain(),
     reset: (error) => handlerA.reset(error),
   }
