@@ -69,7 +69,8 @@ const ruleFields = {
     check: validateTenantPattern,
     help:
       'Tenant that owns the endpoints; * matches any characters. A rule without a tenant ' +
-      "never matches a tenant's endpoint.",
+      "does not match a tenant's endpoint, except a restrictive rule for the endpoint * on a " +
+      'node without proxy.auth.',
   }),
   path: text({
     ifEmpty: 'refused',

@@ -26,7 +26,7 @@ const NOT_SAVED_MESSAGE =
   'the change is in force, but no disk has taken it: see the log of the node, which keeps trying'
 
 const EXPIRED_VOTER_MESSAGE =
-  'it is not in reach; if it is gone for good, run "piko cluster forget-members"'
+  'it is unreachable; if it is permanently gone, run "piko cluster forget-members"'
 
 /**
  * The timeout for a compare-and-swap RPC. It is longer than the default, because the coordinator
