@@ -96,20 +96,20 @@ export class FirstResponseHandler implements StreamHandler {
     const { relayStream, kind } = this
     this.upstream = upstream
     if (upstream.isBusy === true) relayStream.confirm()
-    const splicedHandlers = this.withTracing(spliceStreams(relayStream, tunnel))
+    let splicedHandlers = this.withTracing(spliceStreams(relayStream, tunnel))
+    if (kind === 'request' && this.method !== 'GET' && tunnel.isResumePath !== true) {
+      splicedHandlers = guardLateUpload({
+        relayStream,
+        tunnel,
+        ...splicedHandlers,
+        isUpgraded: () => this.connection !== undefined,
+        isDraining: () => upstream.isActive === false,
+      })
+    }
     this.splicedTunnel = { tunnel, splicedHandlers }
     if (kind === 'connection') this.watchConnection(this.splicedTunnel)
     tunnel.attach(this)
-    // Upgraded connections are exempt, since they may carry data long after the service's FIN.
-    const handlerA =
-      kind === 'request' && this.method !== 'GET'
-        ? guardLateUpload({
-            relayStream,
-            tunnel,
-            ...splicedHandlers,
-            isDraining: () => upstream.isActive === false && this.connection === undefined,
-          })
-        : this.splicedTunnel.splicedHandlers.handlerA
+    const { handlerA } = this.splicedTunnel.splicedHandlers
     const fromRelay = stripsLateTrailers
       ? new PlainRequestConverter(relayStream, tunnel, handlerA)
       : handlerA

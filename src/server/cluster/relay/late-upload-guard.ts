@@ -1,38 +1,46 @@
 import { YamuxError } from '#core/yamux/errors.ts'
 import type { Stream, StreamHandler } from '#core/yamux/session.ts'
 
-interface GuardedSplice {
-  readonly relayStream: Stream
-  readonly tunnel: Stream
-  /** The splice's handlers for the relay stream and for the tunnel stream. */
+/** A splice's handlers for the relay stream and for the tunnel stream. */
+interface SplicedHandlers {
   readonly handlerA: StreamHandler
   readonly handlerB: StreamHandler
+}
+
+interface GuardedSplice extends SplicedHandlers {
+  readonly relayStream: Stream
+  readonly tunnel: Stream
+  /** An upgraded connection is exempt, since it may carry data long after the service's FIN. */
+  readonly isUpgraded: () => boolean
   readonly isDraining: () => boolean
 }
 
 /**
  * Stops a relayed upload that continues after its response, once the tunnel is draining or the
  * listener leaves the end of it unread. The relaying node can see neither, and the listener's
- * connection would stay open. Returns the relay stream's new handler.
+ * connection would stay open. Returns the splice's new handlers.
  */
-export function guardLateUpload(splice: GuardedSplice): StreamHandler {
-  const { relayStream, tunnel, handlerA, handlerB, isDraining } = splice
-  const handler: StreamHandler = {
+export function guardLateUpload(splice: GuardedSplice): SplicedHandlers {
+  const { relayStream, tunnel, handlerA, handlerB, isUpgraded, isDraining } = splice
+  const isAnswered = (): boolean => tunnel.peerEnded && !tunnel.isClosed && !isUpgraded()
+  const guard = (handler: StreamHandler): StreamHandler => ({
     data: (bytes) => {
-      handlerA.data(bytes)
-      if (!tunnel.peerEnded || tunnel.isClosed || !isDraining()) return
+      handler.data(bytes)
+      if (!isAnswered() || !isDraining()) return
       tunnel.reset()
       handlerB.reset(new YamuxError('ended'))
       relayStream.finish()
     },
     end: () => {
-      handlerA.end()
+      handler.end()
       // Unlike `end`, `finish` gives up if the listener never reads the queued bytes.
-      if (tunnel.peerEnded && tunnel.queuedBytes > 0) tunnel.finish()
+      if (isAnswered() && relayStream.peerEnded && tunnel.queuedBytes > 0) tunnel.finish()
     },
-    drain: () => handlerA.drain(),
-    reset: (error) => handlerA.reset(error),
-  }
-  relayStream.attach(handler)
-  return handler
+    drain: () => handler.drain(),
+    onUnresponsive: (error) => handler.onUnresponsive?.(error),
+    reset: (error) => handler.reset(error),
+  })
+  const guarded = { handlerA: guard(handlerA), handlerB: guard(handlerB) }
+  relayStream.attach(guarded.handlerA)
+  return guarded
 }
