@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFailed, test } from 'vitest'
 import { whyNoHaproxy } from '../long-running/cluster/haproxy.ts'
 import { runCampaign } from '../long-running/soak/campaign.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
@@ -8,6 +8,8 @@ import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 skipTestsIf(whyNoHaproxy())
 
 test('a rolling restart under load fails no request and duplicates no POST', async () => {
+  const steps = []
+  onTestFailed(() => void process.stderr.write(['Finished steps:', ...steps, ''].join('\n')))
   const report = await runCampaign({
     rate: 60,
     rounds: 1,
@@ -16,7 +18,7 @@ test('a rolling restart under load fails no request and duplicates no POST', asy
     gracePeriodMs: 15_000,
     connectionMs: 1_500,
     kills: false,
-    say: () => {},
+    say: (line) => steps.push(line),
   })
   const failures = report.orderly.map(({ name, failuresByCause }) => [name, failuresByCause])
   expect(failures).toEqual(report.orderly.map(({ name }) => [name, {}]))

@@ -1,4 +1,5 @@
 import { createHash, randomBytes } from 'node:crypto'
+import { once } from 'node:events'
 import { Agent, request as openRequest } from 'node:http'
 import type { IncomingMessage, RequestOptions } from 'node:http'
 import type { Socket } from 'node:net'
@@ -19,6 +20,8 @@ const EVENTS = 20
 const WORD_MS = 200
 /** After this time without an echo, a connection is dead. It allows for a busy machine. */
 const SILENCE_MS = 3_000
+/** A request that is still open this long after the load has stopped counts as failed. */
+const HUNG_MS = 60_000
 
 export interface LoadOptions {
   /** The port of the load balancer for clients. */
@@ -42,7 +45,8 @@ export class Loads {
   private readonly options: LoadOptions
   private readonly agent = new Agent({ keepAlive: true, timeout: 60_000 })
   private readonly talks = new Set<Duplex>()
-  private running = true
+  private readonly openAttempts = new Set<{ kind: LoadKind; endpoint: string }>()
+  private readonly stopping = new AbortController()
   private sent = 0
 
   constructor(options: LoadOptions) {
@@ -60,13 +64,21 @@ export class Loads {
       this.loop(endpoint, 'upgrade'),
     ])
     const tcp = [this.loop(TCP_ENDPOINT, 'tcp'), this.loop(TCP_ENDPOINT, 'tcp')]
-    await Promise.all([this.shortRequests(), ...tcp, ...loops])
+    const giveUp = async (): Promise<void> => this.options.ticker.after(HUNG_MS)
+    const finished = Promise.all([this.shortRequests(), ...tcp, ...loops])
+    await Promise.race([finished, once(this.stopping.signal, 'abort').then(giveUp)])
+    for (const { kind, endpoint } of this.openAttempts)
+      this.options.ledger.missed(kind, endpoint, 'it never ended')
     this.agent.destroy()
   }
 
   stop(): void {
-    this.running = false
+    this.stopping.abort()
     for (const talk of this.talks) talk.end()
+  }
+
+  private get running(): boolean {
+    return !this.stopping.signal.aborted
   }
 
   private async shortRequests(): Promise<void> {
@@ -97,12 +109,15 @@ export class Loads {
 
   private async attempt(kind: LoadKind, endpoint: string): Promise<void> {
     const { ledger } = this.options
+    const attempt = { kind, endpoint }
+    this.openAttempts.add(attempt)
     try {
       await this[kind](endpoint)
       ledger.succeeded(kind, endpoint)
     } catch (error) {
       ledger.missed(kind, endpoint, causeOf(error))
     }
+    this.openAttempts.delete(attempt)
   }
 
   private readonly get = async (endpoint: string): Promise<void> => {
