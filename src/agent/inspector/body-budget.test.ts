@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { BodyBudget } from './body-budget.ts'
+import { BODY_BYTES_MAX, BodyBudget, IN_FLIGHT_BYTES_MAX } from './body-budget.ts'
 import { BodyCopy } from './body-copy.ts'
 
 const MIB = 2 ** 20
@@ -19,4 +19,21 @@ test('BodyBudget: the oldest large bodies are truncated to keep the total within
   for (const index of [5, 0]) bodies[index].data(Buffer.of(1))
   new BodyCopy(budget).data(half)
   expect(sizes()).toEqual([1 / 16, 25, 25, 25, 25, 1 / 16])
+})
+
+test('BodyBudget: the oldest bodies in flight are dropped, and finished ones are kept', () => {
+  const inFlightBudget = new BodyBudget(BODY_BYTES_MAX, IN_FLIGHT_BYTES_MAX)
+  const chunk = Buffer.alloc(BODY_BYTES_MAX / 2)
+  const [finished, ...bodies] = Array.from(
+    { length: 3_000 },
+    () => new BodyCopy(undefined, inFlightBudget),
+  )
+  finished.data(chunk)
+  finished.settle()
+  for (let round = 0; round < 2; round++) for (const body of bodies) body.data(chunk)
+  const keptBytes = bodies.reduce((sum, { bytes }) => sum + bytes.buffer.byteLength, 0)
+  expect(keptBytes).toBe(IN_FLIGHT_BYTES_MAX)
+  expect(bodies[0]).toMatchObject({ isTruncated: true, byteCount: BODY_BYTES_MAX })
+  expect(bodies.filter(({ isTruncated }) => !isTruncated)).toHaveLength(64)
+  expect([finished.isTruncated, finished.bytes.length]).toEqual([false, chunk.length])
 })

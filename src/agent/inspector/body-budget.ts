@@ -2,22 +2,26 @@
 export const BODY_BYTES_MAX = 64 * 1024
 /** The highest limit that the user can set for a request body. */
 export const BODY_LIMIT_MAX = 25 * 1024 * 1024
-const TOTAL_BYTES_MAX = 128 * 1024 * 1024
+const LARGE_TOTAL_BYTES_MAX = 128 * 1024 * 1024
+/** Thousands of requests can be in flight, so their bodies' first BODY_BYTES_MAX share this much. */
+export const IN_FLIGHT_BYTES_MAX = 4 * 1024 * 1024
 
 interface Truncatable {
-  /** Frees everything beyond BODY_BYTES_MAX, and calls `release`. */
+  /** Frees the reserved memory, and calls `release`. */
   truncate(): void
 }
 
-/** Limits the memory of all bodies above BODY_BYTES_MAX together, by truncating the oldest. */
+/** Limits the memory of a set of bodies together, by truncating the oldest. */
 export class BodyBudget {
   /** The size of the largest body that is kept whole. */
   readonly bodyBytesMax: number
-  /** Maps each large body to the size of its buffer, oldest first. */
+  /** Maps each body to the size of its buffer, oldest first. */
   private readonly sizes = new Map<Truncatable, number>()
+  private readonly totalBytesMax: number
   private totalBytes = 0
 
-  constructor(bodyBytesMax = BODY_BYTES_MAX) {
+  constructor(bodyBytesMax = BODY_BYTES_MAX, totalBytesMax = LARGE_TOTAL_BYTES_MAX) {
+    this.totalBytesMax = totalBytesMax
     this.bodyBytesMax = bodyBytesMax
   }
 
@@ -25,7 +29,7 @@ export class BodyBudget {
   reserve(body: Truncatable, bytes: number): void {
     this.release(body)
     for (const oldest of this.sizes.keys()) {
-      if (this.totalBytes + bytes <= TOTAL_BYTES_MAX) break
+      if (this.totalBytes + bytes <= this.totalBytesMax) break
       oldest.truncate()
     }
     this.sizes.set(body, bytes)

@@ -7,16 +7,20 @@ const EMPTY = Buffer.alloc(0)
 export class BodyCopy {
   /** Lets the copy grow beyond BODY_BYTES_MAX. */
   readonly budget: BodyBudget | undefined
+  /** Limits the copy until its exchange has finished. */
+  private inFlightBudget: BodyBudget | undefined
+  private readonly inFlightEntry = { truncate: (): void => this.drop() }
   /** One growing buffer, so that memory use does not depend on the number of chunks. */
   private buffer = EMPTY
   /** The size of the body so far, including bytes that were not kept. */
   byteCount = 0
-  /** Whether only the first BODY_BYTES_MAX bytes are kept. */
+  /** Whether only the first BODY_BYTES_MAX bytes are kept, or none. */
   isTruncated = false
   /** Set once the body has ended. */
   trailers: RawHeaders | undefined
 
-  constructor(budget?: BodyBudget) {
+  constructor(budget?: BodyBudget, inFlightBudget?: BodyBudget) {
+    this.inFlightBudget = inFlightBudget
     this.budget = budget
   }
 
@@ -51,7 +55,20 @@ export class BodyCopy {
     if (this.buffer.length > BODY_BYTES_MAX) this.resize(BODY_BYTES_MAX)
   }
 
+  /** Call when the exchange has finished. The history's limits then apply instead. */
+  settle(): void {
+    this.inFlightBudget?.release(this.inFlightEntry)
+    this.inFlightBudget = undefined
+  }
+
+  private drop(): void {
+    this.settle()
+    this.isTruncated = true
+    this.resize(0)
+  }
+
   private resize(size: number): void {
+    this.inFlightBudget?.reserve(this.inFlightEntry, Math.min(size, BODY_BYTES_MAX))
     if (size > BODY_BYTES_MAX) this.budget?.reserve(this, size)
     else this.budget?.release(this)
     const buffer = Buffer.alloc(size)

@@ -19,6 +19,7 @@ export interface ExchangeCaptureOptions {
   readonly mayFailOver: boolean
   /** Limits the request body. Without it, BODY_BYTES_MAX applies. */
   readonly budget?: BodyBudget
+  readonly inFlightBudget?: BodyBudget
   /** Called when a request has been accepted for forwarding. */
   readonly onRequest: (request: ServiceRequest, response: ServiceResponse) => void
 }
@@ -33,7 +34,7 @@ export interface ExchangeCaptureOptions {
  */
 export class ExchangeCapture implements ResponseOutput {
   readonly requestBody: BodyCopy
-  readonly responseBody = new BodyCopy()
+  readonly responseBody: BodyCopy
   private readonly stream: Stream
   private readonly options: ExchangeCaptureOptions
   /** Separate from the exchange's decoder, which runs only while the service is connected. */
@@ -50,7 +51,8 @@ export class ExchangeCapture implements ResponseOutput {
   constructor(stream: Stream, options: ExchangeCaptureOptions) {
     this.stream = stream
     this.options = options
-    this.requestBody = new BodyCopy(options.budget)
+    this.requestBody = new BodyCopy(options.budget, options.inFlightBudget)
+    this.responseBody = new BodyCopy(undefined, options.inFlightBudget)
   }
 
   /** Whether the rest of the request body is still wanted, even if the exchange has finished. */

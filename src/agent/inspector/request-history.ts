@@ -4,7 +4,7 @@ import type { HeadRewriter } from '#io/net/http/head-rewrite.ts'
 import type { ServiceDialer } from '#io/net/socket/socket-dialer.ts'
 import { BoundedMap } from '#std/bounded-map.ts'
 import type { ServiceAddress } from '../service/service-address.ts'
-import { BodyBudget } from './body-budget.ts'
+import { BODY_BYTES_MAX, BodyBudget, IN_FLIGHT_BYTES_MAX } from './body-budget.ts'
 import type { BodyCopy } from './body-copy.ts'
 import { getRecordingGap } from './recording-gap.ts'
 import {
@@ -67,6 +67,7 @@ export function getProcessIndex(requestId: number): number {
 /** The most recent requests of one agent process. */
 export class RequestHistory {
   readonly budget: BodyBudget
+  readonly inFlightBudget = new BodyBudget(BODY_BYTES_MAX, IN_FLIGHT_BYTES_MAX)
   private readonly finished = new RetainedRequests<RecordedRequest>()
   /** Maps the ID of each listed pending request to a function that returns its current state. */
   private readonly pending = new Map<number, () => Omit<RecordedRequest, 'id'>>()

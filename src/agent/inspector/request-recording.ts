@@ -26,6 +26,7 @@ export class RequestRecording {
     this.capture = new ExchangeCapture(stream, {
       mayFailOver: options.mayFailOver,
       budget: options.history.budget,
+      inFlightBudget: options.history.inFlightBudget,
       onRequest: ({ head }, response) => {
         this.id = options.history.addPending(() => this.snapshot(head, response))
       },
@@ -43,6 +44,8 @@ export class RequestRecording {
       reason: reason ?? (isCancelled ? CLIENT_CLOSED.reason : undefined),
     }
     this.capture.enqueue(() => {
+      finished.body.settle()
+      finished.responseBody.settle()
       const durationMs = performance.now() - this.startedMs
       this.options.history.add({ ...finished, durationMs }, this.id)
     })
