@@ -7,13 +7,17 @@ import { closeSync } from 'node:fs'
 
 // From Linux's socket(2) and socket(7).
 const AF_INET = 2
+const AF_INET6 = 10
 const SOCK_STREAM = 1
+const SOCK_CLOEXEC = 0x80000
 export const SOL_SOCKET = 1
 export const SO_RCVBUF = 8
 const SO_TYPE = 3
 
 /** Failures are ignored, because each call only saves memory. */
 interface LibcCalls {
+  /** Returns the descriptor of a new TCP socket for IP version 4 or 6, or -1. */
+  createSocket(family: number): number
   setSocketOption(fd: number, level: number, name: number, value: number): void
   /** Fills `value`. Returns false if the socket has no such option. */
   getSocketOption(fd: number, level: number, name: number, value: Uint32Array): boolean
@@ -56,13 +60,15 @@ export function loadLibc(): Libc | undefined {
     const { functions } = (process.getBuiltinModule('node:ffi') as Ffi).dlopen(null, SIGNATURES)
     const integer = new Uint32Array(new ArrayBuffer(4))
     const calls: LibcCalls = {
+      createSocket: (family) =>
+        functions.socket(family === 6 ? AF_INET6 : AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0),
       setSocketOption: (fd, level, name, value) =>
         void functions.setsockopt(fd, level, name, integer.fill(value), integer.byteLength),
       getSocketOption: (fd, level, name, value) =>
         functions.getsockopt(fd, level, name, value, integer.fill(value.byteLength)) === 0,
       trimHeap: () => void functions.malloc_trim(0n),
     }
-    return verifyCalls(calls, functions.socket(AF_INET, SOCK_STREAM, 0))
+    return verifyCalls(calls, calls.createSocket(4))
   } catch {
     return undefined
   } finally {

@@ -22,7 +22,7 @@ export const USAGE_MARKS = { slowDown: 0.5, closeIdle: 0.7, refuse: 0.8, reset: 
 const HEADROOM_FRACTION = 0.05
 
 /** Each kind of work also keeps this fraction of the limit, whatever has filled the memory. */
-const RESERVED_FRACTION = 1 / 64
+export const RESERVED_FRACTION = 1 / 64
 
 /** A sample lasts as long as the fastest growth would need to reach the `refuse` mark. */
 export const SAMPLE_INTERVAL_MS = { min: 20, max: 1_000 } as const
@@ -116,8 +116,12 @@ export class ProcessMemory {
   takeExcessBytes(): number {
     const excessBytes = this.usedBytes - this.garbageBytes - this.limitBytes * USAGE_MARKS.reset
     if (excessBytes < 0) return 0
-    this.sampleExpiresAtMs = 0
+    this.expireSample()
     return excessBytes + this.limitBytes * HEADROOM_FRACTION
+  }
+
+  expireSample(): void {
+    this.sampleExpiresAtMs = 0
   }
 
   hasReached(mark: keyof typeof USAGE_MARKS): boolean {

@@ -1,8 +1,10 @@
+import { closeSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { type Libc, SO_RCVBUF, SOL_SOCKET } from './libc.ts'
 
 // From Linux's tcp(7).
 const IPPROTO_TCP = 6
+const TCP_WINDOW_CLAMP = 10
 const TCP_INFO = 11
 const TCP_NOTSENT_LOWAT = 25
 /** The index of `tcpi_min_rtt`, in microseconds, among the 32-bit words of `struct tcp_info`. */
@@ -15,12 +17,20 @@ const UNSENT_BYTES = { min: 32 * 1024, max: 1024 * 1024 }
 export const SERVICE_UNSENT_BYTES_MAX = 128 * 1024
 /** The kernel caps this size at `rmem_max`, and then doubles it to allow for its own overhead. */
 const RECEIVE_BYTES = { min: 48 * 1024, max: 512 * 1024 }
+const SMALL_RECEIVE_BYTES = 4 * 1024
+/** A socket that connects with a small buffer negotiates no window scaling. */
+const UNSCALED_WINDOW_BYTES_MAX = 65_535
 /** Up to this round-trip time, even the smallest receive buffer carries 500 Mbit/s. */
 const NEARBY_RTT_US_MAX = 1_000
 
 /** A socket keeps its first limits, because shrinking an advertised window drops packets. */
 const LIMITED = Symbol('limited')
-type LimitedSocket = Socket & { [LIMITED]?: 'unsent' | 'both' }
+const HAS_SMALL_BUFFER = Symbol('has small buffer')
+type LimitedSocket = Socket & {
+  [LIMITED]?: 'unsent' | 'both'
+  [HAS_SMALL_BUFFER]?: boolean
+  readonly _handle?: { readonly fd?: number; open(fd: number): number } | null
+}
 
 /**
  * Bounds the kernel's buffers for a TCP or TLS socket. Linux grows them to megabytes for a fast
@@ -53,11 +63,31 @@ export class SocketBuffers {
     if (socket[LIMITED] === 'both') return
     this.limitUnsent(socket, unsentBytesMax)
     socket[LIMITED] = 'both'
+    if (hasSmallBuffer(socket)) return
     const { libc, tcpInfo } = this
     const fd = getDescriptor(socket)
     if (!libc.getSocketOption(fd, IPPROTO_TCP, TCP_INFO, tcpInfo)) return
     // Kernels before 4.6 leave the field at 0.
     if ((tcpInfo[RTT_INDEX] || Infinity) <= NEARBY_RTT_US_MAX) this.limitReceiveBuffer(fd)
+  }
+
+  /**
+   * Gives a socket a small receive buffer. Call it on `connectionAttempt`, since the SYN already
+   * advertises a window. Node has no descriptor at that point, so it gets ours.
+   */
+  openWithSmallBuffer(socket: LimitedSocket, family: number): void {
+    const fd = this.libc.createSocket(family)
+    if (fd < 0) return
+    this.libc.setSocketOption(fd, SOL_SOCKET, SO_RCVBUF, SMALL_RECEIVE_BYTES)
+    if (socket._handle?.open(fd) === 0) socket[HAS_SMALL_BUFFER] = true
+    else closeSync(fd)
+  }
+
+  enlarge(socket: LimitedSocket): void {
+    const fd = getDescriptor(socket)
+    this.libc.setSocketOption(fd, SOL_SOCKET, SO_RCVBUF, UNSCALED_WINDOW_BYTES_MAX)
+    this.libc.setSocketOption(fd, IPPROTO_TCP, TCP_WINDOW_CLAMP, UNSCALED_WINDOW_BYTES_MAX)
+    socket[HAS_SMALL_BUFFER] = false
   }
 
   /**
@@ -81,6 +111,10 @@ export class SocketBuffers {
   }
 }
 
-function getDescriptor(socket: Socket & { readonly _handle?: { fd?: number } | null }): number {
+export function hasSmallBuffer(socket: LimitedSocket): boolean {
+  return socket[HAS_SMALL_BUFFER] === true
+}
+
+function getDescriptor(socket: LimitedSocket): number {
   return socket._handle?.fd ?? -1
 }

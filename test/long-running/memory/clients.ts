@@ -16,8 +16,6 @@ const RETRY_DELAY_MS = 50
 
 const toOutcome = (status) => (status === 503 ? 'refused' : `status ${status}`)
 
-export const getDownloadPath = (index) => `/file/${index}`
-
 function dial(bed, index, options = {}) {
   const localAddress = `127.0.1.${1 + (index % ADDRESS_COUNT)}`
   const { secureContext, proxyPort: port } = bed
@@ -35,8 +33,8 @@ function open(bed, index, { headers, ...options }) {
   }).on('error', () => {})
 }
 
-async function download(bed, index, path) {
-  const [response] = await once(open(bed, index, { path }).end(), 'response')
+async function download(bed, index, path, method = 'GET') {
+  const [response] = await once(open(bed, index, { path, method }).end(), 'response')
   if (response.statusCode === 200) return bed.transfers.receive(response)
   return toOutcome(response.resume().statusCode)
 }
@@ -76,7 +74,8 @@ export async function isAnswered(bed, endpoint) {
 
 /** Each client resolves with its outcome, or rejects if its connection failed. */
 export const CLIENTS = {
-  download: async (bed, index) => download(bed, index, getDownloadPath(index)),
+  download: async (bed, index) => download(bed, index, '/file'),
+  post: async (bed, index) => download(bed, index, '/file', 'POST'),
   chunked: async (bed, index) => download(bed, index, '/chunked'),
 
   async http2(bed, index) {

@@ -18,12 +18,16 @@ const BURSTS = {
 
 const FAST_START = { count: 1_000, rate: 50, fastBytes: 2 ** 20 }
 
+const LONG_POLLS = { count: 3_000, rate: 500, byteCount: 1_000_000, isHeld: true }
+
 const SCENARIOS = {
   ramp: { client: 'download', ...FAST_START, byteCount: 4_000_000, finisherCount: Infinity },
   players: { client: 'download', ...FAST_START },
   stalls: { client: 'upload', ...FAST_START, stalls: true },
   'http2-stalls': { client: 'http2Upload', ...FAST_START, stalls: true },
   'reused-stalls': { client: 'reusedUpload', ...FAST_START, stalls: true },
+  'long-polls': { client: 'download', ...LONG_POLLS },
+  'post-long-polls': { client: 'post', ...LONG_POLLS },
   'retried-uploads': {
     client: 'retriedUpload',
     count: 2_000,

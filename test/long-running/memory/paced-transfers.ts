@@ -1,4 +1,4 @@
-import { EventEmitter, once } from 'node:events'
+import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { createServer as createTcpServer } from 'node:net'
 import { loadLibc } from '#io/memory/libc.ts'
@@ -25,9 +25,9 @@ export function boundPeerSocket({ _handle: { fd } }) {
 /** Sends a known pattern at full speed, and reads and checks it at 16 KB/s. */
 export class PacedTransfers {
   readonly ticker = new Ticker()
-  /** Emits the URL of each request that reaches the HTTP service. */
-  readonly arrivals = new EventEmitter()
   byteCount = 0
+  /** While this is a list, the HTTP service adds its responses to it instead of sending them. */
+  heldResponses
   /** How much each reader takes at full speed first, which makes Linux grow the socket buffers. */
   fastBytes = 0
   /** Whether readers then stop altogether. */
@@ -49,6 +49,10 @@ export class PacedTransfers {
     }
     writable.on('error', () => {}).on('drain', fill)
     fill()
+  }
+
+  sendFile(response) {
+    this.send(response.setHeader('Content-Length', this.byteCount))
   }
 
   /** Resolves with `intact`, `cancelled`, `refused` or `cut` for a visible abort, or `damaged`. */
@@ -85,12 +89,12 @@ export class PacedTransfers {
   /** Starts the HTTP and TCP services behind the agent. */
   async startServices() {
     const http = createServer({ requestTimeout: 0 }, (request, response) => {
-      this.arrivals.emit(request.url)
       if (request.url === '/') request.resume().on('end', () => response.end('ok'))
       else if (request.method === 'PUT')
         void this.receive(request, () => {}).then((outcome) => response.end(outcome))
       else if (request.url === '/chunked') this.send(response)
-      else this.send(response.setHeader('Content-Length', this.byteCount))
+      else if (this.heldResponses !== undefined) this.heldResponses.push(response)
+      else this.sendFile(response)
     })
     // Piko does not parse WebSocket frames, so the pattern needs none.
     http.on('upgrade', ({ url }, socket) => {

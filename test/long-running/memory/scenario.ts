@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
-import { CLIENTS, getDownloadPath, isAnswered } from './clients.ts'
+import { CLIENTS, isAnswered } from './clients.ts'
 import { PacedTransfers } from './paced-transfers.ts'
 import { Testbed } from './testbed.ts'
 
@@ -69,7 +68,9 @@ async function runBurst(bed, burst) {
   Object.assign(bed.transfers, { byteCount, fastBytes, stalls, isHurried: false })
   const probes = []
   const timer = setInterval(() => probes.push(isAnswered(bed, 'other')), PROBE_INTERVAL_MS)
+  if (burst.isHeld) bed.transfers.heldResponses = []
   const clients = await startClients(bed, burst)
+  if (burst.isHeld) await answerTogether(bed, burst.count)
   await bed.ticker.after(holdMs)
   Object.assign(bed.transfers, { isHurried: true, finisherCount })
   const timeout = bed.ticker.after(FINISH_TIMEOUT_MS).then(() => 'hung')
@@ -85,22 +86,27 @@ async function runBurst(bed, burst) {
   return { outcomes, answeredShare, recoveryMs: await measureRecovery(bed) }
 }
 
-/** With `inTransitMax`, at most that many downloads' requests are on their way to the service. */
-async function startClients(bed, { client, count, rate, inTransitMax }) {
+async function startClients(bed, { client, count, rate }) {
   const clients = []
-  const inTransit = []
   const startMs = performance.now()
   for (let index = 0; index < count; index++) {
     if (rate === undefined) await clients[index - DIAL_CONCURRENCY]
     else if (index % 10 === 0)
       await bed.ticker.after(Math.max(0, startMs + (index * 1_000) / rate - performance.now()))
     clients.push(CLIENTS[client](bed, index).catch(() => 'closed'))
-    if (inTransitMax === undefined) continue
-    const arrival = once(bed.transfers.arrivals, getDownloadPath(index))
-    inTransit.push(Promise.race([arrival, clients[index]]))
-    if (inTransit.length === inTransitMax) await inTransit.shift()
   }
   return clients
+}
+
+/** Waits until no more requests reach the service, and then answers them all at once. */
+async function answerTogether({ transfers, ticker }, count) {
+  const { heldResponses } = transfers
+  for (let earlierCount = -1; ![earlierCount, count].includes(heldResponses.length);) {
+    earlierCount = heldResponses.length
+    await ticker.after(2_000)
+  }
+  transfers.heldResponses = undefined
+  for (const response of heldResponses) transfers.sendFile(response)
 }
 
 /** Returns how long it takes until each kind of 1 MB transfer works, or Infinity. */

@@ -34,6 +34,17 @@ const PENDING_BYTES_MAX = 64 * 1024
  */
 const QUOTA_EXEMPT_READS = 64
 
+/** A response that exceeds this size is worth a larger receive buffer. */
+const ENLARGE_AFTER_BYTES = 16 * 1024
+
+/** What stays with a connection when another pooled socket takes it over. */
+export interface ConnectionLink {
+  /** Receives the connection's `onread` calls, whose callback cannot be replaced. */
+  owner: PooledSocket
+  /** Set while the receive buffer is small. Returns whether it was enlarged. */
+  tryEnlarge?: (() => boolean) | undefined
+}
+
 /**
  * A pooled connection to a service. Writes are queued while it is being dialled. Socket listeners
  * are attached once; only the user changes between requests.
@@ -43,6 +54,7 @@ const QUOTA_EXEMPT_READS = 64
 export class PooledSocket implements Flushable {
   /** The underlying socket. Undefined until the dial completes. */
   socket: Socket | undefined
+  link: ConnectionLink = { owner: this }
   private pendingWrites: (Uint8Array | string)[] = []
   private pendingBytes = 0
   /**
@@ -243,6 +255,8 @@ export class PooledSocket implements Flushable {
     this.hasReceivedData = idleSocket.hasReceivedData
     this.idleSinceMs = idleSocket.idleSinceMs
     this.retireAtMs = idleSocket.retireAtMs
+    this.link = idleSocket.link
+    this.link.owner = this
     idleSocket.flushWrites()
     const socket = idleSocket.detach()
     idleSocket.socket = undefined
@@ -306,7 +320,13 @@ export class PooledSocket implements Flushable {
     if (this.redial !== undefined) this.replaceSocket(this.redial)
     else if (this.user === undefined) this.socket?.destroy()
     else this.user.onData(chunk)
+    if (this.receivedBytes > ENLARGE_AFTER_BYTES) this.enlargeBuffer()
     return this.socket?.isPaused() === false
+  }
+
+  private enlargeBuffer(): void {
+    const { link, socket } = this
+    if (socket?.destroyed === false && link.tryEnlarge?.() === true) link.tryEnlarge = undefined
   }
 
   private readonly onEnd = (): void => {

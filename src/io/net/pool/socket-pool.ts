@@ -4,13 +4,14 @@ import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import { FairQueue } from '#std/fair-queue.ts'
 import type { HostPort } from '#std/host-port.ts'
 import type { ProcessMemory } from '../../memory/process-memory.ts'
-import { SERVICE_UNSENT_BYTES_MAX } from '../../memory/socket-buffers.ts'
+import type { ResponseMemory } from '../../memory/response-memory.ts'
+import { hasSmallBuffer, SERVICE_UNSENT_BYTES_MAX } from '../../memory/socket-buffers.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
 import { ConnectionLimit } from './connection-limit.ts'
 import type { HandshakeQueue } from './handshake-queue.ts'
 import type { Http1AlpnProbe } from './http1-alpn-probe.ts'
 import { PooledSocket } from './pooled-socket.ts'
-import type { PooledSocketHandler } from './pooled-socket.ts'
+import type { ConnectionLink, PooledSocketHandler } from './pooled-socket.ts'
 import { DIAL_TIMED_OUT, DIAL_TIMEOUT_MS } from '../socket/dial-failure.ts'
 import type { DialCallback, ServiceDialer, SocketOptions } from '../socket/socket-dialer.ts'
 import type { BatchFlusher } from '../loop/batch-flusher.ts'
@@ -45,6 +46,8 @@ export interface SocketPoolOptions {
     readonly shouldEconomize: boolean
     readonly memory: Pick<ProcessMemory, 'sockets'>
   }
+  /** Chooses the size of each socket's receive buffer. */
+  readonly responseMemory?: Pick<ResponseMemory, 'prepareSocket' | 'tryEnlarge'>
   /**
    * The cached result of probing the service for HTTP/1.1 support. While the cache says that
    * HTTP/1.1 is supported, each TLS handshake rechecks this with ALPN.
@@ -93,6 +96,7 @@ export class SocketPool {
    */
   private readonly readBuffer = Buffer.allocUnsafeSlow(READ_BYTES)
   private readonly smallReadBuffer = this.readBuffer.subarray(0, SMALL_READ_BYTES)
+  private readonly tinyReadBuffer = this.readBuffer.subarray(0, TINY_READ_BYTES)
   /**
    * The service's estimated keep-alive timeout: the shortest idle time after which it has closed a
    * socket. The estimate expires at `earlyCloseExpiresAtMs`.
@@ -113,6 +117,10 @@ export class SocketPool {
       closeIdle: () =>
         this.closeIdle() || options.closeOtherIdle?.() === true || this.closePinned(),
     })
+  }
+
+  get isTls(): boolean {
+    return this.options.tls !== undefined
   }
 
   /** Takes a socket that has been idle for less than `idleMaxMs`, if there is one. */
@@ -223,12 +231,20 @@ export class SocketPool {
     return pooledSocket
   }
 
-  private readOptions(pooledSocket: PooledSocket): OnReadOpts {
+  private readOptions({ link }: PooledSocket): OnReadOpts {
     return {
-      buffer: () =>
-        this.options.budget?.shouldEconomize === true ? this.smallReadBuffer : this.readBuffer,
-      callback: (byteCount, buffer) => pooledSocket.read(buffer.subarray(0, byteCount)),
+      buffer: () => this.getReadBuffer(link),
+      callback: (byteCount, buffer) => link.owner.read(buffer.subarray(0, byteCount)),
     }
+  }
+
+  /**
+   * Node asks ahead of each read, and first before the socket connects. A small receive buffer does
+   * not bound a read, because a nearby service refills it meanwhile.
+   */
+  private getReadBuffer({ owner, tryEnlarge }: ConnectionLink): Buffer {
+    if (!owner.hasReceivedData || tryEnlarge !== undefined) return this.tinyReadBuffer
+    return this.options.budget?.shouldEconomize === true ? this.smallReadBuffer : this.readBuffer
   }
 
   /** Returns how long a socket may have been idle and still be reused for a request. */
@@ -264,13 +280,17 @@ export class SocketPool {
     const pooledSocket: PooledSocket = new PooledSocket(undefined, this.options.flusher, this.quota)
     pooledSocket.onIdleClose = () => this.recordIdleClose(pooledSocket)
     this.setMaxAge(pooledSocket)
-    this.limitBuffers(socket)
+    this.limitBuffers(pooledSocket, socket)
     pooledSocket.connect(socket)
     this.release(pooledSocket)
   }
 
-  private limitBuffers(socket: Socket): void {
-    this.options.budget?.memory.sockets?.limitBoth(socket, SERVICE_UNSENT_BYTES_MAX)
+  private limitBuffers({ link }: PooledSocket, socket: Socket): void {
+    const { budget, responseMemory } = this.options
+    budget?.memory.sockets?.limitBoth(socket, SERVICE_UNSENT_BYTES_MAX)
+    link.tryEnlarge = hasSmallBuffer(socket)
+      ? () => responseMemory?.tryEnlarge(socket) === true
+      : undefined
   }
 
   /**
@@ -284,15 +304,17 @@ export class SocketPool {
   }
 
   private connect(pooledSocket: PooledSocket, onread: OnReadOpts | undefined): void {
-    const { tls, keepAliveMs, connectionsMax } = this.options
+    const { tls, keepAliveMs, connectionsMax, responseMemory } = this.options
     this.setMaxAge(pooledSocket)
     const options = {
       allowHalfOpen: true,
       noDelay: true,
       keepAlive: keepAliveMs > 0,
       keepAliveInitialDelay: keepAliveMs,
-      // A TLS socket has its own buffers. At a limit, sockets change owners, and `onread` cannot.
-      ...(onread !== undefined && tls === undefined && connectionsMax === undefined && { onread }),
+      // A TLS socket has its own buffers.
+      ...(onread !== undefined && tls === undefined && { onread }),
+      // Nothing would enlarge the receive buffer of a detached socket.
+      beforeConnect: onread && responseMemory?.prepareSocket,
     }
     pooledSocket.dial((done) =>
       this.limit.reserve({
@@ -351,7 +373,7 @@ export class SocketPool {
     const stopTimer = (): void => clearTimeout(timer)
     let cancel = dialer.dial({ ...address, host }, options, (outcome) => {
       cancel = () => {}
-      if (outcome instanceof Socket) this.limitBuffers(outcome)
+      if (outcome instanceof Socket) this.limitBuffers(pooledSocket, outcome)
       if (tls === undefined || !(outcome instanceof Socket)) {
         stopTimer()
         return done(outcome)
@@ -498,3 +520,4 @@ const AGE_JITTER = 0.2
 
 const READ_BYTES = 64 * 1024
 const SMALL_READ_BYTES = 16 * 1024
+const TINY_READ_BYTES = 4 * 1024

@@ -18,6 +18,8 @@ export interface SocketOptions {
   readonly keepAlive?: boolean
   readonly keepAliveInitialDelay?: number
   readonly onread?: OnReadOpts
+  /** Called before each TCP socket sends its SYN. `family` is 4 or 6. */
+  readonly beforeConnect?: ((socket: Socket, family: number) => void) | undefined
 }
 
 /**
@@ -190,8 +192,11 @@ export class SocketDialer {
     done: DialCallback,
   ): () => void {
     const race = new DialRace(addresses, {
-      connect: ({ address, family }) =>
-        this.host.connect({ host: address, port, family, autoSelectFamily: false, ...options }),
+      connect: ({ address, family }) => {
+        const target = { host: address, port, family, autoSelectFamily: false }
+        const socket = this.host.connect({ ...target, ...options })
+        return socket.once('connectionAttempt', () => options.beforeConnect?.(socket, family))
+      },
       onSlow: ({ address }) => this.deprioritize(address),
       onConnected: ({ address }) => this.deprioritizedUntilMs.delete(address),
       done,
