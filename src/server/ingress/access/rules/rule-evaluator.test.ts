@@ -90,10 +90,10 @@ test('joinChallenges: a redirect takes precedence over any 401', () => {
 })
 
 test.each([
-  [
-    ['Basic realm="a"', undefined],
-    ['Basic realm="a"', 'Bearer'],
-  ],
+  // Docker prefers Bearer to Basic, and gives up if the challenge names no token server.
+  [['Basic realm="a"', undefined], ['Basic realm="a"']],
+  [[undefined, 'Basic realm="a"'], ['Basic realm="a"']],
+  [[undefined, undefined], ['Bearer']],
   [
     [undefined, 'Basic realm="a"', 'Bearer scope="b"'],
     ['Bearer scope="b"', 'Basic realm="a"'],

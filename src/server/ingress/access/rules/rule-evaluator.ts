@@ -230,10 +230,11 @@ export function joinChallenges(replies: readonly LocalReply[]): LocalReply {
   const non401Reply = replies.find(({ status }) => status !== 401)
   if (non401Reply !== undefined || second === undefined) return non401Reply ?? first
   const challenges = new Set(replies.flatMap((reply) => getChallenges(reply)))
+  // Docker prefers Bearer to Basic, and gives up if that challenge names no token server.
+  if (challenges.size > 1) challenges.delete('Bearer')
   // Order matters: clients read only the first challenge per scheme, and some clients read only the
   // first challenge of all.
   const bearerChallenges = [...challenges].filter((challenge) => challenge.startsWith('Bearer '))
-  if (bearerChallenges.length > 0) challenges.delete('Bearer')
   const otherHeaders = Object.entries(first.headers ?? {}).filter(
     ([name]) => !CHALLENGE_HEADER.test(name),
   )
