@@ -1,6 +1,11 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { upstreamsToHandOver, upstreamsToDonate, upstreamsToShed } from './rebalance.ts'
+import {
+  upstreamsAboveAverage,
+  upstreamsToHandOver,
+  upstreamsToDonate,
+  upstreamsToShed,
+} from './rebalance.ts'
 
 const CONFIG = { threshold: 0.2, shedRate: 0.05, minConns: 50 }
 
@@ -26,6 +31,16 @@ test('upstreamsToShed: a node never sheds below the cluster average', () => {
       expect(left === local || left >= total / (others.length + 1)).toBe(true)
     }),
   )
+})
+
+test.each([
+  [3, [0, 3], 1],
+  [9, [0, 0], 6],
+  [4, [3, 3], 0],
+  [0, [3, 3], 0],
+  [3, [], 0],
+])('upstreamsAboveAverage: a node with %d and peers with %j has %d', (local, others, excess) => {
+  expect(upstreamsAboveAverage(local, others)).toBe(excess)
 })
 
 test('upstreamsToDonate: an underloaded node ends up with at least as many upstreams as the least loaded peer', () => {

@@ -30,6 +30,11 @@ export function upstreamsToShed(
   return computeExcess(localCount, computeAverage([localCount, ...otherCounts]), config)
 }
 
+/** Returns how many upstreams the node can shed without falling below the cluster average. */
+export function upstreamsAboveAverage(localCount: number, otherCounts: readonly number[]): number {
+  return Math.max(0, Math.floor(localCount - computeAverage([localCount, ...otherCounts])))
+}
+
 /**
  * Returns how many upstreams each worker process should shed to rebalance a node's workers.
  * `workerCounts` and `otherCounts` hold the upstream counts of the local workers and of the other

@@ -1,4 +1,4 @@
-import { upstreamsToShed } from '#core/routing-table/rebalance.ts'
+import { upstreamsAboveAverage } from '#core/routing-table/rebalance.ts'
 import { parseNoBody, defineCall, createCallHandler, type Call } from '../../cluster/rpc/call.ts'
 import { getAvailablePeers } from '../../tunnels/rebalancing/rebalancer.ts'
 import { type NodeServices, type PrimaryServices, definePrimaryFeature } from '../feature.ts'
@@ -37,9 +37,6 @@ const REBALANCE_CALL = defineCall<null, RebalanceDocument>({
   name: 'rebalance-node',
   ...ACTION_CALL_OPTIONS,
 })
-
-/** A rebalance configuration that sheds all tunnels above the cluster average in one step. */
-const SHED_TO_AVERAGE = { threshold: Number.EPSILON, shedRate: 1, minConns: 0 }
 
 /**
  * Drains, undrains and rebalances a running node. Clients are served throughout:
@@ -111,7 +108,7 @@ class NodeActions {
     const { nodeId, table } = this.node
     const { tunnels } = this.primary
     const peerTunnelCounts = getAvailablePeers(table).map(({ count }) => count)
-    const tunnelsToMove = upstreamsToShed(tunnels.activeCount, peerTunnelCounts, SHED_TO_AVERAGE)
+    const tunnelsToMove = upstreamsAboveAverage(tunnels.activeCount, peerTunnelCounts)
     tunnels.redial({ reason: 'node-has-too-many', count: tunnelsToMove })
     return { id: nodeId, moving: tunnelsToMove }
   }
