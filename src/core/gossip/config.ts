@@ -26,6 +26,8 @@ export interface GossipConfig {
   readonly packetsPerAnswerMax: number
   /** The version lag at which this node switches from UDP gossip to a full state sync over TCP. */
   readonly syncVersionLagMin: number
+  /** How long a smaller lag may persist before it also causes a sync. */
+  readonly syncAfterLagMs: number
   readonly syncTimeoutMs: number
   readonly syncBytesMax: number
 
@@ -52,6 +54,7 @@ export const DEFAULT_GOSSIP_CONFIG = {
   packetOverheadBytes: 0,
   packetsPerAnswerMax: 4,
   syncVersionLagMin: 2_000,
+  syncAfterLagMs: 3_000,
   syncTimeoutMs: 3_000,
   syncBytesMax: 16 * 1_024 * 1_024,
   unreachableAfterMinMs: 4_000,

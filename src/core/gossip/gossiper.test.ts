@@ -131,6 +131,27 @@ test('Gossiper: a large state is transferred over TCP instead of UDP', () => {
   expect(second.cluster.peer('n1')?.state.liveSize).toBe(5_001)
 })
 
+test('Gossiper: syncs over TCP if the network drops large datagrams, but only while it lags', () => {
+  const { cluster, first, second } = pair()
+  cluster.intercept = (packet) => packet.bytes.length > 1_200 && { ...packet, to: 'nowhere' }
+  for (const round of [1, 2]) {
+    for (let i = 0; i < 100; i++) first.upsertLocal(`endpoint:terminal-${round}-${i}`, '1')
+    cluster.run(4_000)
+    expect(second.cluster.peer('n1')?.state.version).toBe(first.cluster.self.state.version)
+    cluster.run(10_000)
+    expect([first.counts.syncs, second.counts.syncs]).toEqual([0, round])
+  }
+})
+
+test('Gossiper: a node that is always slightly behind does not sync over TCP', () => {
+  const { cluster, first, second } = pair()
+  for (let i = 0; i < 1_000; i++) {
+    first.upsertLocal('endpoint:shop', String(i))
+    cluster.run(10)
+  }
+  expect(second.counts.syncs).toBe(0)
+})
+
 test('Gossiper: an unresponsive peer becomes unreachable, is removed, and rejoins with a new incarnation', () => {
   const { cluster, second } = pair()
   const types = () => cluster.events.get('n1')?.map(({ type }) => type)

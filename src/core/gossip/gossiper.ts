@@ -6,6 +6,7 @@ import { AwakeClock } from './awake-clock.ts'
 import { ClusterState } from './cluster-state.ts'
 import { decodeMessage, type ItemCounters, type Message } from './codec.ts'
 import { validateGossipConfig, NODES_MAX, type GossipConfig } from './config.ts'
+import type { DigestEntry } from './digest.ts'
 import type { MembershipEvent } from './events.ts'
 import { Exchange } from './exchange.ts'
 import { LocalHealth } from './failure-detector.ts'
@@ -91,6 +92,8 @@ export class Gossiper {
   /** True if this node has no join address and has never received a message. */
   private isStandalone: boolean
   private syncDeadlineMs = -1
+  /** Versions that a peer has and this node lacked, and when to stop waiting for them over UDP. */
+  private lag: { readonly entries: readonly DigestEntry[]; readonly dueMs: number } | undefined
   /** When the last datagram from another node arrived. */
   private lastReceivedMs: number
 
@@ -417,18 +420,35 @@ export class Gossiper {
   }
 
   /**
-   * Starts a state sync over TCP if this node is far behind the sender. Only one sync runs at a
-   * time.
+   * Starts a state sync over TCP if this node is far behind the sender, or has been behind for too
+   * long. Only one sync runs at a time.
    */
   private syncIfBehind(fromAddress: string, message: Message): void {
     const { nowMs } = this.clock
     const { self } = this.cluster
     if (nowMs < this.syncDeadlineMs || self.hasLeft || !self.isClaimed) return
     const versionLag = this.cluster.versionsBehind(message.digestEntries, nowMs)
-    if (versionLag < this.config.syncVersionLagMin && !message.shouldSync) return
+    const isFarBehind = versionLag >= this.config.syncVersionLagMin || message.shouldSync
+    if (!isFarBehind && !(versionLag > 0 && this.trackLag(message))) return
+    this.lag = undefined
     this.syncDeadlineMs = nowMs + this.config.syncTimeoutMs
     this.counts.syncs += 1
     this.host.requestSync(fromAddress, this.exchange.buildSyncRequest())
+  }
+
+  /**
+   * Records that the sender is ahead, and returns whether an earlier lag has persisted. A path that
+   * drops large datagrams still carries heartbeats, so even a small lag can be permanent.
+   */
+  private trackLag({ digestEntries }: Message): boolean {
+    const { nowMs } = this.clock
+    const isMissing = (entry: DigestEntry): boolean => !this.cluster.isCaughtUpWith(entry)
+    if (this.lag?.entries.some(isMissing)) return nowMs >= this.lag.dueMs
+    this.lag = {
+      entries: digestEntries.filter(isMissing),
+      dueMs: nowMs + this.config.syncAfterLagMs,
+    }
+    return false
   }
 
   private gossipWithNextPeer(): void {
