@@ -50,3 +50,26 @@ test('EventLog: backfilled events from before startup are ordered before newer e
   log.addMissed([event('a'), event('b'), event('c')])
   expect(idsOf(log.all())).toBe('bcd')
 })
+
+test('EventLog: a reader resumes in the order in which the node learned of the events', () => {
+  const log = new EventLog('l1', 3)
+  log.add(event('b', 2))
+  const beforeSync = log.latestPosition
+  log.addMissed([event('a', 1), event('b', 2)])
+  expect([idsOf(log.all()), idsOf(log.getEventsAfter(beforeSync))]).toEqual(['ab', 'a'])
+  const afterSync = log.latestPosition
+  expect(idsOf(log.getEventsAfter(afterSync))).toBe('')
+  // The synced event is evicted first, although it was learned later.
+  for (const id of 'cd') log.add(event(id, 3))
+  expect(idsOf(log.getEventsAfter(afterSync))).toBe('cd')
+})
+
+test('EventLog: subscribers get each event once, even if a peer still has an evicted one', () => {
+  const log = new EventLog('l1', 2)
+  const batches: string[] = []
+  log.subscribe((events) => batches.push(idsOf(events)))
+  const events = [event('a', 9), event('b', 2), event('c', 3)]
+  for (const added of [...events, event('c', 4)]) log.add(added)
+  log.addMissed([event('too-old', 1), ...events])
+  expect([batches, idsOf(log.all())]).toEqual([['a', 'b', 'c'], 'bc'])
+})

@@ -13,10 +13,14 @@ export const EVENTS_MAX = 5_000
  */
 const OVERLAP_MS = 10_000
 
+/** Receives the events that a broadcast or a sync (`isSynced`) has added to the log. */
+type EventLogSubscriber = (events: readonly PikoEvent[], isSynced: boolean) => void
+
 /**
- * A bounded log of the cluster's most recent events, in the order in which this node received them.
- * A reconnecting client resumes from a position (a cursor) that identifies the last event it
- * received.
+ * A bounded log of the cluster's most recent events. It lists and evicts them oldest first, but
+ * streams them in the order in which this node learned of them, so that a late event is not
+ * skipped. A reconnecting client resumes from a position (a cursor) that identifies the last event
+ * it received.
  */
 export class EventLog {
   /**
@@ -26,10 +30,18 @@ export class EventLog {
   private readonly logId: string
   /** The events by ID, oldest first. */
   private readonly events: BoundedMap<string, PikoEvent>
+  /**
+   * Numbers the event IDs in the order in which they were added. It outlasts the events, because a
+   * cursor or a peer's log may still have an evicted one.
+   */
+  private readonly sequenceById: BoundedMap<string, number>
+  private readonly subscribers = new Set<EventLogSubscriber>()
+  private latest = { id: '', sequence: 0 }
 
   constructor(logId: string, eventsMax = EVENTS_MAX) {
     this.logId = logId
     this.events = new BoundedMap(eventsMax)
+    this.sequenceById = new BoundedMap(2 * eventsMax)
   }
 
   has(id: string): boolean {
@@ -37,15 +49,25 @@ export class EventLog {
   }
 
   add(event: PikoEvent): void {
+    if (this.has(event.id)) return
     this.events.set(event.id, event)
+    this.publish([event], false)
   }
 
   /** Inserts events that this node has missed, in timestamp order. */
   addMissed(events: readonly PikoEvent[]): void {
-    const missedEvents = events.filter(({ id }) => !this.has(id))
+    const missedEvents = events.filter(({ id }) => !this.has(id) && !this.sequenceById.has(id))
     const mergedEvents = interleave(this.all(), missedEvents, ({ timeMs }) => timeMs)
     this.events.clear()
     for (const event of mergedEvents) this.events.set(event.id, event)
+    const retainedEvents = missedEvents.filter(({ id }) => this.has(id))
+    if (retainedEvents.length > 0) this.publish(retainedEvents, true)
+  }
+
+  /** Adds a subscriber, and returns a function that removes it. */
+  subscribe(subscriber: EventLogSubscriber): () => void {
+    this.subscribers.add(subscriber)
+    return () => this.subscribers.delete(subscriber)
   }
 
   /** Returns all events, oldest first. */
@@ -57,23 +79,43 @@ export class EventLog {
     return `${id}.${this.logId}`
   }
 
-  /** The cursor of the newest event. */
+  /** The cursor of the event that was added last. */
   get latestPosition(): string {
-    return this.getPosition(this.all().at(-1) ?? { id: '' })
+    return this.getPosition(this.latest)
   }
 
   /**
-   * Returns the events after a cursor, oldest first. If the cursor comes from another node or is a
-   * bare event ID, a few events may be repeated to avoid gaps. If the cursor's event has been
-   * evicted, returns all events.
+   * Returns the events that were added after a cursor, in that order. If the cursor comes from
+   * another log or is a bare event ID, a few events may be repeated to avoid gaps. If the cursor's
+   * event is unknown, returns all events.
    */
   getEventsAfter(position: string): readonly PikoEvent[] {
-    const [id, logId] = position.split('.')
-    const events = this.all()
-    const index = events.findIndex((event) => event.id === id)
-    const lastEvent = events[index]
-    if (lastEvent === undefined || logId === this.logId) return events.slice(index + 1)
-    const sinceMs = lastEvent.timeMs - OVERLAP_MS
-    return events.filter(({ timeMs }, i) => i > index || (i < index && timeMs >= sinceMs))
+    const [id = '', logId] = position.split('.')
+    const getSequence = (eventId: string): number => this.sequenceById.get(eventId) ?? 0
+    const events = this.all().toSorted((a, b) => getSequence(a.id) - getSequence(b.id))
+    if (logId !== this.logId) return omitSeenEvents(events, position)
+    return events.filter((event) => getSequence(event.id) > getSequence(id))
   }
+
+  private publish(events: readonly PikoEvent[], isSynced: boolean): void {
+    for (const { id } of events) {
+      this.latest = { id, sequence: this.latest.sequence + 1 }
+      this.sequenceById.set(id, this.latest.sequence)
+    }
+    for (const subscriber of this.subscribers) subscriber(events, isSynced)
+  }
+}
+
+/**
+ * Omits the events that a client has read from another log, up to `position`. Omits none if that
+ * event is not among `events`.
+ */
+export function omitSeenEvents(
+  events: readonly PikoEvent[],
+  position: string,
+): readonly PikoEvent[] {
+  const [id] = position.split('.')
+  const index = events.findIndex((event) => event.id === id)
+  const sinceMs = (events[index]?.timeMs ?? 0) - OVERLAP_MS
+  return events.filter(({ timeMs }, i) => i > index || (i < index && timeMs >= sinceMs))
 }

@@ -20,7 +20,7 @@ export class EventSharing {
   readonly peerLists: PeerLists<PikoEvent>
   private readonly log: EventLog
   /**
-   * The IDs of events that a sync added to the log without delivering them to subscribers. If one
+   * The IDs of events that a sync added to the log without delivering them to the bus. If one
    * of these events later arrives by broadcast, the event is delivered rather than dropped as a
    * duplicate.
    */

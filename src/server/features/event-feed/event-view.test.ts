@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { EventStream } from '../../admin/api/event-stream.ts'
 import { EventBus } from '../../base/events/event-bus.ts'
 import { EventLog } from './event-log.ts'
-import type { EventDocument } from '../../base/events/event.ts'
+import type { EventDocument, PikoEvent } from '../../base/events/event.ts'
 import { EventView } from './event-view.ts'
 
 /** A response and its client, which reads nothing yet. */
@@ -31,7 +31,7 @@ test('EventView: a slow client receives all events in order, exactly once', asyn
   emit(4_000, { text: 'x'.repeat(1_000) })
   const [response, client] = await connection()
   const stream = new EventStream<EventDocument>(response, undefined)
-  const following = new EventView(bus, log).follow({}, { after: '', last: 0 }, stream)
+  const following = new EventView(log).follow({}, { after: '', last: 0 }, stream)
   emit(10)
 
   let text = ''
@@ -47,7 +47,7 @@ test('EventView: a slow client receives all events in order, exactly once', asyn
 test('EventView: a client that has received no events resumes from where it first connected', async () => {
   const bus = new EventBus('n1')
   const log = new EventLog('l1')
-  const view = new EventView(bus, log)
+  const view = new EventView(log)
   bus.subscribe((event) => log.add(event))
   bus.emit({ type: 'node.left', subject: 'before' })
 
@@ -70,12 +70,50 @@ test('EventView: an event from a sync is not repeated when its broadcast arrives
   const log = new EventLog('l1')
   const event = new EventBus('n2').emit({ type: 'node.left', subject: 'synced' })
   log.addMissed([event])
+  bus.subscribe((delivered) => log.add(delivered))
   const [response, client] = await connection()
   const stream = new EventStream<EventDocument>(response, '')
-  await new EventView(bus, log).follow({}, { after: '', last: 0 }, stream)
+  await new EventView(log).follow({}, { after: '', last: 0 }, stream)
   bus.deliver(event)
   bus.emit({ type: 'node.left', subject: 'live' })
   response.end()
   const text = Buffer.concat(await client.toArray()).toString()
   expect(text.match(/"subject":"\w+"/g)).toEqual(['"subject":"synced"', '"subject":"live"'])
+})
+
+test.each([
+  ['a new stream gets no history', undefined, ['own', 'missed', 'live']],
+  ['a resumed stream gets what it missed', 'seen.l0', ['own', 'downtime', 'missed', 'live']],
+  ['a lost cursor gets all', 'lost.l0', ['own', 'old', 'seen', 'downtime', 'missed', 'live']],
+])('EventView: before the first sync of a starting node, %s', async (_, after, subjects) => {
+  const event = (id: string, ageMs: number) =>
+    ({ id, subject: id, type: 'node.left', timeMs: Date.now() - ageMs }) as PikoEvent
+  const log = new EventLog('l1')
+  const view = new EventView(log)
+  const [response, client] = await connection()
+  await view.follow({}, { after, last: 0 }, new EventStream(response, after))
+  log.add(event('own', 0))
+  const history = [event('old', 90_000), event('seen', 60_000), event('downtime', 30_000)]
+  log.addMissed([...history, event('missed', 0)])
+  log.add(event('live', 0))
+  let text = ''
+  client.setEncoding('utf8').on('data', (chunk: string) => (text += chunk))
+  while (!text.includes('"live"')) await once(client, 'data')
+  expect(Array.from(text.matchAll(/"subject":"(\w+)"/g), ([, id]) => id)).toEqual(subjects)
+  response.destroy()
+})
+
+test('EventView: an open stream gets a sync that exceeds its buffer', async () => {
+  const log = new EventLog('l1')
+  const [response, client] = await connection()
+  await new EventView(log).follow({}, { after: undefined, last: 0 }, new EventStream(response, ''))
+  const [peer, data] = [new EventBus('n2'), { text: 'x'.repeat(1_000) }]
+  const emit = () => peer.emit({ type: 'node.left', subject: 'n3', data })
+  log.addMissed(Array.from({ length: 4_000 }, emit))
+  log.add(peer.emit({ type: 'node.left', subject: 'last' }))
+  let text = ''
+  client.setEncoding('utf8').on('data', (chunk: string) => (text += chunk))
+  while (!text.slice(-500).includes('"last"')) await once(client, 'data')
+  expect(text.match(/^data: /gm)).toHaveLength(4_001)
+  response.destroy()
 })
