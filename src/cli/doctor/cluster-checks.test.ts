@@ -4,7 +4,7 @@ import { PROBLEM_CODES } from '#server/base/problems/problem-list.ts'
 import { runClusterChecks } from './cluster-checks.ts'
 
 const WARNING_CODES =
-  /^(overload|update|roll)|-(expiring|stripped|bypassed|risk|shared|only|low|failed|stalled)$/
+  /^(overload|update|roll)|-(expiring|stripped|bypassed|risk|shared|only|low|failed|stalled|lost)$/
 
 const REPORT: ReportWithClockOffset = {
   version: '1.0.0',

@@ -29,6 +29,7 @@ const NAMES_MAX = 10
  * check.
  */
 const CHECK_BY_PROBLEM_CODE: ReadonlyMap<string, string> = new Map<ProblemCode, string>([
+  ['node-lost', 'nodes'],
   ['clock-skew', 'clocks'],
   ['invalid-rule', 'rules'],
   ['rule-unreachable', 'rules'],

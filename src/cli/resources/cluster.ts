@@ -72,9 +72,10 @@ export const COMMANDS: readonly Command[] = [
   }),
   writeCommand({
     name: 'cluster forget-members',
-    summary: 'Remove permanently lost nodes from the quorum',
+    summary: 'Forget permanently lost nodes, and remove them from the quorum',
     description:
-      'Makes the reachable nodes the only voting members, so they can enroll agents again. ' +
+      'Makes the reachable nodes the only voting members, so they can enroll agents again, ' +
+      'and ends the warnings about lost nodes. ' +
       'First make sure that the nodes shown as absent by "piko cluster members" are not ' +
       'running. If they are only cut off by a network partition, both sides will enroll agents ' +
       'and may assign the same name twice.',
@@ -82,6 +83,6 @@ export const COMMANDS: readonly Command[] = [
     done: ({ forgotten }) =>
       Array.isArray(forgotten) && forgotten.length === 0
         ? 'nothing was forgotten: all voters respond'
-        : 'absent voters forgotten',
+        : 'absent nodes forgotten',
   }),
 ]

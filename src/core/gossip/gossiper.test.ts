@@ -25,7 +25,7 @@ class Cluster {
   nowMs = 0
 
   add(id: string, config: Partial<GossipConfig> = {}): Gossiper {
-    const address = addressOf(id)
+    const address = config.address ?? addressOf(id)
     const events: MembershipEvent[] = []
     this.events.set(id, events)
     const host = {
@@ -164,6 +164,58 @@ test('Gossiper: an unresponsive peer becomes unreachable, is removed, and rejoin
   cluster.run(3_000)
   expect(types()).toEqual(['joined', 'unreachable', 'expired', 'joined'])
   expect(second.cluster.self.refutationCount).toBe(1)
+})
+
+type Step = (world: ReturnType<typeof pair>) => unknown
+
+/** Starts a new process at the address of n2. */
+function replaceSecond(cluster: Cluster, id: string): Gossiper {
+  const node = cluster.add(id, { address: addressOf('n2'), generation: 2_000 })
+  cluster.cut.clear()
+  node.contact([addressOf('n1')], cluster.nowMs)
+  cluster.run(3_000)
+  return node
+}
+
+test.each<[string, Step]>([
+  ['it returns', ({ cluster }) => cluster.cut.clear()],
+  ['it restarts', ({ cluster }) => replaceSecond(cluster, 'n2')],
+  ['another node takes its address', ({ cluster }) => replaceSecond(cluster, 'n3')],
+  [
+    'a replacement has come and gone',
+    ({ cluster }) => replaceSecond(cluster, 'n3').leave(cluster.nowMs),
+  ],
+  ['it is forgotten', ({ first }) => expect(first.lostNodes.forget()).toEqual(['n2'])],
+  ['an hour has passed', ({ cluster }) => cluster.run(3_530_000)],
+])('Gossiper: a node that vanished counts as lost until %s', (_, step) => {
+  const world = pair()
+  const { cluster, first } = world
+  cluster.cut.add(addressOf('n2'))
+  cluster.run(70_000)
+  expect(first.lostNodes.ids).toEqual(['n2'])
+  step(world)
+  cluster.run(70_000)
+  expect(first.lostNodes.ids).toEqual([])
+})
+
+test.each<[string, Step]>([
+  ['left in order', ({ cluster, second }) => second.leave(cluster.nowMs)],
+  [
+    'was forgotten while unreachable',
+    ({ cluster, first }) => {
+      cluster.cut.add(addressOf('n2'))
+      cluster.run(15_000)
+      expect(first.lostNodes.forget()).toEqual(['n2'])
+    },
+  ],
+])('Gossiper: a node that %s never counts as lost', (_, step) => {
+  const world = pair()
+  const { cluster, first } = world
+  step(world)
+  cluster.deliver()
+  cluster.cut.add(addressOf('n2'))
+  cluster.run(70_000)
+  expect([first.cluster.size, first.lostNodes.ids]).toEqual([0, []])
 })
 
 test('Gossiper: an unreachable peer becomes reachable soon after the network recovers', () => {

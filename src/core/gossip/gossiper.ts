@@ -12,6 +12,7 @@ import { Exchange } from './exchange.ts'
 import { LocalHealth } from './failure-detector.ts'
 import { IdClaim } from './id-claim.ts'
 import { LocalNode } from './local-node.ts'
+import { LostNodes } from './lost-nodes.ts'
 import { PeerSelector } from './peer-selector.ts'
 import { RejoinScheduler } from './rejoin-scheduler.ts'
 
@@ -65,6 +66,7 @@ const STANDALONE_TICK_INTERVALS = 5
  */
 export class Gossiper {
   readonly cluster: ClusterState
+  readonly lostNodes: LostNodes
   readonly counts = { packetsIn: 0, packetsOut: 0, bytesIn: 0, bytesOut: 0, dropped: 0, syncs: 0 }
   readonly receivedCounts: ItemCounters = { digestEntries: 0, entries: 0 }
   private readonly config: GossipConfig
@@ -109,8 +111,10 @@ export class Gossiper {
     // resurrect that peer.
     this.addressValidator = new AddressValidator(random, config.removeAfterMs / 2)
     this.cluster = new ClusterState(new LocalNode(id, config, random), config, (event) => {
+      this.lostNodes.observe(event)
       this.host.event(event)
     })
+    this.lostNodes = new LostNodes(this.cluster, config.address)
     this.exchange = new Exchange(this.cluster, config, random)
     this.rejoinScheduler = new RejoinScheduler(this.cluster, config, random)
     this.peerSelector = new PeerSelector(random)

@@ -127,6 +127,10 @@ export interface PrimaryServices {
   readonly isUnsynced: () => boolean
   /** Whether the cluster may contain nodes that this node has not discovered yet. */
   readonly mayHaveUnknownNodes: () => boolean
+  /** Returns the nodes that vanished without leaving, and may still be serving. */
+  getLostIds(): readonly string[]
+  /** Stops reporting the lost and unreachable nodes as lost, and returns their IDs. */
+  forgetLostNodes(): readonly string[]
   /** The node's tunnels, across all workers. */
   readonly tunnels: NodeTunnels
   /** The effective configuration, and the source of each setting. */

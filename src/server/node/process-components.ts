@@ -201,6 +201,11 @@ export abstract class ProcessComponents extends RoutingServices implements NodeS
     return this.nodeId
   }
 
+  /** Returns the nodes that vanished without leaving. Only the primary process knows them. */
+  protected getLostIds(): readonly string[] {
+    return []
+  }
+
   private buildUpstreamPort(): UpstreamPort {
     const { config, tenants } = this
     return new UpstreamPort({
@@ -336,6 +341,7 @@ export abstract class ProcessComponents extends RoutingServices implements NodeS
       storage: stateDir === '' ? undefined : new RecordFiles(stateDir, logger),
       database: this.database,
       coordinator: () => this.coordinator(),
+      getLostIds: () => this.getLostIds(),
       timers: SYSTEM_TIMERS,
       logger,
     })

@@ -9,6 +9,8 @@ export const PROBLEM_CODES = {
   'secret-mismatch': 'The node is not ready, because its peers reject its `cluster.secret`.',
   'secret-split': 'The node is serving, but a peer in `cluster.join` has another `cluster.secret`.',
   'node-too-old': 'A peer runs a version older than 1.2.0, and is excluded from the cluster.',
+  'node-lost':
+    'A node vanished in the last hour without leaving the cluster, and may still be serving.',
   'invalid-rule': 'A stored access rule is invalid and denies all requests.',
   'rule-unreachable':
     'An access rule can never match, and what applies instead is more permissive.',
@@ -67,6 +69,7 @@ export type ProblemCode = keyof typeof PROBLEM_CODES
 export const ADVISORY_CODES: ReadonlySet<string> = new Set<ProblemCode>([
   'tenant-key-shared',
   'memory-only',
+  'node-lost',
 ])
 
 /** Problems that are shown as warnings, because they are not urgent or may be intended. */

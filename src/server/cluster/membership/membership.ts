@@ -60,6 +60,17 @@ function describeSplit(addresses: readonly string[]): ProblemDetails {
   }
 }
 
+function describeLostNode(id: string): ProblemDetails {
+  return {
+    code: 'node-lost',
+    subject: id,
+    text: `node ${id} vanished without leaving; if it still runs, it may accept revoked tokens`,
+    remedy:
+      'reconnect or stop the node, or remove it from the load balancer; if it is permanently ' +
+      'gone, run "piko cluster forget-members"',
+  }
+}
+
 interface MembershipOptions extends MembershipEventsOptions {
   readonly nodeId: string
   readonly config: ClusterConfig
@@ -165,12 +176,18 @@ export class Membership implements GossipContext {
     return this.components?.join.isRejected === true
   }
 
+  /** The nodes that vanished without leaving (see LostNodes). */
+  get lostIds(): readonly string[] {
+    return this.activeGossiper?.lostNodes.ids ?? []
+  }
+
   getProblems(): readonly ProblemDetails[] {
     const { splitAddresses } = this.splitDetector
     return [
       ...(this.components?.join.getProblems() ?? []),
       ...this.outdatedPeers.getProblems(),
       ...(splitAddresses.length > 0 ? [describeSplit(splitAddresses)] : []),
+      ...this.lostIds.map(describeLostNode),
       ...(this.isUnsynced ? [UNSYNCED_PROBLEM] : []),
       ...(this.isIsolated ? [ISOLATED_PROBLEM] : []),
     ]

@@ -13,6 +13,8 @@ import {
   type InferValue,
   stringEnum,
 } from '../../admin/api/schema.ts'
+import { createCallHandler, defineCall, parseNoBody } from '../../cluster/rpc/call.ts'
+import { gather, reachableIds } from '../../cluster/rpc/gather.ts'
 import type { Consensus } from '../../state/records/consensus/consensus.ts'
 import { hasWritableQuorum, listVoters } from '../../state/records/consensus/quorum-health.ts'
 import { StateFile } from '../../state/records/disk/state-file.ts'
@@ -22,6 +24,13 @@ import { MemberWatch } from './member-watch.ts'
 const CORRUPT_FILE_REMEDY =
   'first make sure that another node of the cluster is running, or this node would start a ' +
   'separate cluster; then move it aside to rejoin as a new voter'
+
+const FORGET_CALL = defineCall<null, readonly string[]>({
+  name: 'nodes.forget',
+  parse: parseNoBody,
+  needsSecret: true,
+  merge: 'primary',
+})
 
 const memberSchema = object('Member', 'A voting member: a node that counts towards the quorum.', {
   id: text('The node ID.'),
@@ -54,6 +63,8 @@ interface MemberServices {
   /** Undefined if the cluster uses a database. */
   readonly consensus: Consensus | undefined
   readonly hasJoined: () => boolean
+  /** Makes all reachable nodes forget the lost ones, and returns the IDs of those. */
+  readonly forgetLostNodes: () => Promise<readonly string[]>
 }
 
 const listMembers = operation({
@@ -86,35 +97,45 @@ const forgetMembers = operation({
   scope: 'write',
   resource: 'cluster',
   summary:
-    'Removes unresponsive members from the voter set. Use this only for nodes that are ' +
-    'permanently gone.',
+    'Removes unresponsive members from the voter set, and stops reporting them as lost. Use ' +
+    'this only for nodes that are permanently gone.',
   description:
     'This works even without a quorum. If the removed nodes are still running behind a ' +
     'network partition, the result is a split brain: both sides can enroll agents and may ' +
     'assign the same name twice. A removed node becomes a member again when it reconnects.',
   response: object('ForgottenMembers', 'The new voter set, made up of the nodes that responded.', {
-    forgotten: list('The members that were removed.', text('A node ID.')),
+    forgotten: list('The nodes that were removed or forgotten.', text('A node ID.')),
     members: list('The current members.', text('A node ID.')),
   }),
-  respond: async ({ consensus, hasJoined }: MemberServices) => {
-    if (consensus === undefined)
-      return new ApiError(
-        'conflict',
-        'this cluster stores its state in PostgreSQL, so it has no quorum members to remove',
-      )
+  respond: async ({ consensus, hasJoined, forgetLostNodes }: MemberServices) => {
     if (!hasJoined())
       return new ApiError(
         'unavailable',
         'the node is starting or stopping; send the request to another node',
       )
-    return { forgotten: await consensus.removeAbsentMembers(), members: consensus.members }
+    const voterIds = (await consensus?.removeAbsentMembers()) ?? []
+    const forgotten = [...new Set([...voterIds, ...(await forgetLostNodes())])]
+    if (consensus === undefined && forgotten.length === 0)
+      return new ApiError(
+        'conflict',
+        'this cluster stores its state in PostgreSQL, so it has no quorum members to remove',
+      )
+    return { forgotten, members: consensus?.members ?? [] }
   },
 })
 
 function build(node: NodeServices, primary: PrimaryServices) {
-  const { nodeId, calls, config, records } = node
+  const { nodeId, calls, config, records, table } = node
   const { consensus } = records
-  if (consensus === undefined) return { consensus, hasJoined: () => true }
+  const forgetHandler = createCallHandler(FORGET_CALL, () => primary.forgetLostNodes())
+  const forgetLostNodes = async (): Promise<readonly string[]> => {
+    const nodeIds = reachableIds(table).filter((id) =>
+      table.node(id)?.features.has('forgets-nodes'),
+    )
+    return (await gather(calls, nodeIds, FORGET_CALL, null)).results.flat()
+  }
+  if (consensus === undefined)
+    return { consensus, hasJoined: () => true, forgetLostNodes, handlers: [forgetHandler] }
   const path = join(config.stateDir, 'members.json')
   const memberWatch = new MemberWatch({
     nodeId,
@@ -133,7 +154,8 @@ function build(node: NodeServices, primary: PrimaryServices) {
   return {
     consensus,
     hasJoined: () => memberWatch.isRunning,
-    handlers: memberWatch.handlers,
+    forgetLostNodes,
+    handlers: [...memberWatch.handlers, forgetHandler],
     load: async () => memberWatch.load(),
     restore: async () => memberWatch.restore(),
     beginShutdown: async () => memberWatch.leave(),

@@ -51,7 +51,7 @@ const listProblems = operation({
   summary: 'Lists the current problems of all nodes, and how to fix them.',
   description:
     'The cluster is healthy only if `missing_nodes` is empty and `problems` has nothing but the ' +
-    `advisories ${Array.from(ADVISORY_CODES, (code) => `\`${code}\``).join(' and ')}.`,
+    `advisories ${Array.from(ADVISORY_CODES, (code) => `\`${code}\``).join(', ')}.`,
   response: problemListSchema,
   respond: async ({ table, calls }: Pick<NodeServices, 'table' | 'calls'>) => {
     const nodeIds = memberIds(table)

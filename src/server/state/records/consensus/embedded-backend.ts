@@ -11,7 +11,7 @@ import {
   toWriteResult,
 } from '../record-backend.ts'
 import { RecordError } from '../store/record-set.ts'
-import type { RecordReplicator } from '../replication/record-replicator.ts'
+import { LOST_NODE_MESSAGE, type RecordReplicator } from '../replication/record-replicator.ts'
 import {
   type RecordId,
   type SharedRecord,
@@ -24,9 +24,6 @@ import type { Ballot } from '#core/consensus/messages.ts'
 
 const NOT_SAVED_MESSAGE =
   'the change is in force, but no disk has taken it: see the log of the node, which keeps trying'
-
-const EXPIRED_VOTER_MESSAGE =
-  'it is unreachable; if it is permanently gone, run "piko cluster forget-members"'
 
 /**
  * The timeout for a compare-and-swap RPC. It is longer than the default, because the coordinator
@@ -84,6 +81,7 @@ const COMPARE_AND_SET_CALL = defineCall<
 
 interface EmbeddedBackendOptions extends ConsensusOptions {
   readonly hasDisk: boolean
+  readonly getLostIds?: () => readonly string[]
   readonly replica: ConsensusOptions['replica'] & Pick<Replica, 'set' | 'waitBrieflyFor'>
   readonly replicator: Pick<RecordReplicator, 'push' | 'pull'>
 }
@@ -203,14 +201,15 @@ export class EmbeddedBackend implements RecordBackend {
   }
 
   /**
-   * Returns the voters that gossip has removed as dead. They may still be serving on the other side
-   * of a partition.
+   * Returns the voters that gossip neither knows nor reports as lost, for example after a restart.
+   * They may still be serving on the other side of a partition.
    */
   private getExpiredVoters(): MissingNode[] {
-    const knownIds = new Set(Array.from(this.options.nodes(), ({ id }) => id))
+    const { nodes, getLostIds = () => [] } = this.options
+    const knownIds = new Set([...Array.from(nodes(), ({ id }) => id), ...getLostIds()])
     return this.consensus.absentMembers
       .filter((id) => !knownIds.has(id))
-      .map((id) => ({ id, error: EXPIRED_VOTER_MESSAGE }))
+      .map((id) => ({ id, error: LOST_NODE_MESSAGE }))
   }
 
   private hasChanged({ kind, key }: RecordId, expectedRecord: SharedRecord | undefined): boolean {

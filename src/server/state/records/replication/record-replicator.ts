@@ -92,6 +92,8 @@ export interface ReplicationOptions {
   readonly nodeId: string
   readonly calls: Calls
   readonly nodes: () => Iterable<ClusterNode>
+  /** Returns the nodes that were removed from `nodes` without having left. */
+  readonly getLostIds?: () => readonly string[]
   /** Publishes a digest under a gossip key. */
   readonly advertise: (key: string, digest: string) => void
   readonly timers: Pick<Timers, 'nowMs' | 'wallClockMs' | 'wait' | 'after'>
@@ -280,6 +282,8 @@ export class RecordReplicator {
         status === 'reachable' ? 'it has not fetched the change yet' : `node ${id} is not in reach`
       missingNodes.push({ id, error })
     }
+    for (const id of this.options.getLostIds?.() ?? [])
+      missingNodes.push({ id, error: LOST_NODE_MESSAGE })
     return { isSaved, missing: missingNodes.sort((a, b) => (a.id < b.id ? -1 : 1)) }
   }
 
@@ -369,6 +373,9 @@ export class RecordReplicator {
     return { records, history, isInformed }
   }
 }
+
+export const LOST_NODE_MESSAGE =
+  'it is unreachable; if it is permanently gone, run "piko cluster forget-members"'
 
 const CANNOT_ENFORCE_MESSAGE = 'it runs an older release, which cannot enforce this'
 
