@@ -12,6 +12,7 @@ import {
   startCluster,
   startMember,
   startNodeProcess,
+  waitForEndpoint,
 } from '../support/piko/cluster.ts'
 import type { ClusterMember } from '../support/piko/cluster.ts'
 import { startAgent, startAgentOf, startServer } from '../support/piko/piko.ts'
@@ -210,6 +211,32 @@ test('an endpoint event is saved before it is delivered, so a crash cannot undo 
   await agent.stop()
   await receiver.event(({ type }) => type === 'endpoint.offline')
   expect(readSaved()).not.toContain(id)
+})
+
+test('a node that reported endpoints while it was cut off corrects them after its restart', async () => {
+  const receiver = await TestReceiver.start()
+  const yaml = receiver.yaml(['endpoint.*'], 'events: { settle: 100ms }')
+  const config = join(makeStateDir(), 'piko.yaml')
+  writeFileSync(config, yaml)
+  const peer = await startNodeProcess('n1', [`--config.path=${config}`])
+  const flags = [`--state-dir=${makeStateDir()}`, `--cluster.join=${formatHostPort(peer.gossip)}`]
+  const node = await startMember('n2', flags, yaml)
+  await startAgentOf(peer.upstream, SERVICE, { endpointIds: ['shop'] })
+  await receiver.event(({ subject }) => subject === 'shop')
+  await waitForEndpoint(node, 'n1', { endpointId: 'shop' })
+
+  peer.program.child.kill('SIGSTOP')
+  await receiver.event(({ type }) => type === 'endpoint.offline')
+  const agent = await startAgentOf(node.addresses.upstream, SERVICE, { endpointIds: ['wiki'] })
+  await receiver.event(({ subject }) => subject === 'wiki')
+  await node.stop()
+  await agent.stop()
+  peer.program.child.kill('SIGCONT')
+  await startMember('n2', flags, yaml)
+
+  const getLastTypes = () => Object.fromEntries(receiver.events.map((e) => [e.subject, e.type]))
+  const expected = { shop: 'endpoint.online', wiki: 'endpoint.offline' }
+  await eventually(async () => expect(getLastTypes()).toEqual(expected), 20_000)
 })
 
 test('the last node warns when it shuts down with undelivered events and no state_dir', async () => {

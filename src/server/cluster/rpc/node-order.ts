@@ -35,6 +35,12 @@ export class NodeOrder {
     return peers.toSorted((a, b) => (this.isBefore(a, b) ? -1 : 1)).map(({ id }) => id)
   }
 
+  /** Returns the IDs of the peers that are unreachable, but have not been removed yet. */
+  unreachablePeers(): readonly string[] {
+    const nodes = [...this.dependencies.nodes()]
+    return nodes.flatMap(({ id, status }) => (status === 'unreachable' ? id : []))
+  }
+
   /** The ID of the node with rank 0. */
   get coordinatorId(): string {
     return this.findOldestWithFeature(BASELINE_FEATURE)

@@ -9,6 +9,7 @@ afterEach(() => void vi.useRealTimers())
 class World {
   readonly got: string[] = []
   readonly peers = ['n2', 'n3']
+  readonly unreachable: string[] = []
   readonly gone = new Set<string>()
   failure: string | undefined
   readonly receive = (body: unknown) => this.feed.handler.run(body, { nodeId: 'n2' })
@@ -22,7 +23,11 @@ class World {
         return Promise.resolve()
       },
     },
-    nodeOrder: { peers: () => this.peers, mayRejoin: (nodeId) => !this.gone.has(nodeId) },
+    nodeOrder: {
+      peers: () => this.peers,
+      unreachablePeers: () => this.unreachable,
+      mayRejoin: (nodeId) => !this.gone.has(nodeId),
+    },
     onMessage: (message) => this.received.push(message),
   })
 
@@ -59,6 +64,19 @@ test('PeerFeed: delivers queued messages when an unreachable peer comes back', a
   world.failure = undefined
   await world.pass(1_000)
   expect(world.got).toEqual(['n2 events [1,2]'])
+})
+
+test('PeerFeed: queues messages for a peer that is already unreachable', async () => {
+  const world = new World()
+  world.unreachable.push(...world.peers.splice(0))
+  world.failure = 'unknown-node'
+  world.feed.send(1)
+  await world.pass(5_000)
+  world.peers.push(...world.unreachable.splice(0))
+  world.failure = undefined
+  world.feed.send(2)
+  await world.pass(1_000)
+  expect(world.got).toEqual(['n2 events [1,2]', 'n3 events [1,2]'])
 })
 
 test('PeerFeed: does not retry for a peer that has left or that rejects the messages', async () => {

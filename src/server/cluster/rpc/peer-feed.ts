@@ -7,7 +7,7 @@ interface PeerFeedOptions {
   readonly calls: Calls
   /** The name of the RPC that carries the messages. */
   readonly name: string
-  readonly nodeOrder: Pick<NodeOrder, 'peers' | 'mayRejoin'>
+  readonly nodeOrder: Pick<NodeOrder, 'peers' | 'unreachablePeers' | 'mayRejoin'>
   /** Handles a message from a peer. The message has not been validated. */
   readonly onMessage: (message: unknown) => void
   readonly timers?: Timers
@@ -64,7 +64,9 @@ export class PeerFeed<Message> {
   }
 
   send(message: Message): void {
-    for (const nodeId of new Set([...this.queues.keys(), ...this.options.nodeOrder.peers()])) {
+    const { nodeOrder } = this.options
+    const nodeIds = [...this.queues.keys(), ...nodeOrder.peers(), ...nodeOrder.unreachablePeers()]
+    for (const nodeId of new Set(nodeIds)) {
       const queue = this.queues.get(nodeId)
       if (queue === undefined) void this.drainQueue(nodeId, [message])
       else if (queue.push(message) > QUEUE_LENGTH_MAX) queue.shift()

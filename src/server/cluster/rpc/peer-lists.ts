@@ -28,7 +28,7 @@ const COMPARE_INTERVAL_MS = 10_000
 
 export interface PeerListsDependencies {
   readonly calls: Calls
-  readonly nodeOrder: Pick<NodeOrder, 'peers' | 'getStartedMs' | 'mayRejoin'>
+  readonly nodeOrder: Pick<NodeOrder, 'peers' | 'unreachablePeers' | 'getStartedMs' | 'mayRejoin'>
   readonly timers: Timers
 }
 

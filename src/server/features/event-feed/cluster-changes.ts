@@ -17,6 +17,13 @@ export interface LastEvent extends Subject {
   readonly id: string
 }
 
+/** An event that is due. */
+export interface Change extends Subject {
+  readonly type: EventType
+  /** The ID of the subject's previous event, the seed for its first, or '' if neither is known. */
+  readonly last: string
+}
+
 /**
  * The state transition table. Given a subject's current state and its last event type, returns the
  * event to emit next, if any.
@@ -49,7 +56,7 @@ const FAILOVER_DELAY_MS = 5_000
  * The maximum number of offline endpoints to track. An endpoint's last event is needed to derive
  * the ID of its next event.
  */
-const OFFLINE_ENDPOINTS_MAX = 20_000
+export const OFFLINE_ENDPOINTS_MAX = 20_000
 
 interface SubjectRecord extends Subject {
   state: SubjectState | undefined
@@ -85,11 +92,8 @@ export interface ClusterChangesOptions {
    * undefined if there is none yet. It seeds the ID of a subject's first event.
    */
   readonly getEpoch: (subject: Subject) => string | undefined
-  /**
-   * Emits an event and returns its ID. `last` is the ID of the subject's previous event, the seed
-   * for its first event, or '' if neither is known.
-   */
-  readonly emit: (change: Subject & { type: EventType; last: string }) => string
+  /** Emits an event and returns its ID. */
+  readonly emit: (change: Change) => string
 }
 
 /**
@@ -164,12 +168,15 @@ export class ClusterChanges {
     this.reevaluate(record, nowMs)
   }
 
-  /** Records an event emitted by another node. */
+  /**
+   * Records an event emitted by another node. A correction waits for the next tick, so that it does
+   * not overtake this event on the way to other subscribers.
+   */
   recordPeerEvent({ type, id, ...subject }: LastEvent, nowMs: number): void {
     const record = this.getOrCreateRecord(subject)
     record.lastEvent = { type, id }
     record.state ??= subject.kind === 'endpoint' ? 'offline' : undefined
-    this.reevaluate(record, nowMs)
+    this.updatePending(record, nowMs)
   }
 
   /** Called when a node that has been gone for a long time is evicted from the cluster table. */
@@ -195,6 +202,11 @@ export class ClusterChanges {
   }
 
   private reevaluate(record: SubjectRecord, nowMs: number): void {
+    this.updatePending(record, nowMs)
+    if (this.pendingSubjects.has(record)) this.emitIfDue(record, nowMs, this.options.getRank())
+  }
+
+  private updatePending(record: SubjectRecord, nowMs: number): void {
     if (!this.isStarted) return
     if (getDueEventType(record) === undefined) {
       this.pendingSubjects.delete(record)
@@ -207,7 +219,6 @@ export class ClusterChanges {
       record.idSeed = this.createIdSeed(record)
     }
     this.pendingSubjects.add(record)
-    this.emitIfDue(record, nowMs, this.options.getRank())
   }
 
   private createIdSeed(subject: Subject): string {

@@ -5,8 +5,10 @@ import { endpointKey, FEATURES_KEY, PROXY_ADDRESS_KEY } from '#core/routing-tabl
 import { asRouteKey } from '#core/routing-table/route-key.ts'
 import { seededRandom } from '#std/prng.ts'
 import { EventBus } from '../../base/events/event-bus.ts'
+import type { PikoEvent } from '../../base/events/event.ts'
 import { NodeOrder } from '../../cluster/rpc/node-order.ts'
 import { ClusterEvents } from './cluster-events.ts'
+import { EventLog } from './event-log.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -16,9 +18,12 @@ async function startNode(nodeId: 'n1' | 'n2', clusterStartMs = 1_000) {
   const table = new ClusterTable(nodeId, { random: seededRandom(1), getInFlightCount: () => 0 })
   vi.setSystemTime(clusterStartMs)
   const bus = new EventBus(nodeId)
+  const log = new EventLog(nodeId)
+  bus.subscribe((event) => log.add(event))
   const events = new ClusterEvents({
     table,
     bus,
+    log,
     calls: new FakeCalls().from(nodeId),
     nodeOrder: new NodeOrder({
       nodeId,
@@ -27,10 +32,11 @@ async function startNode(nodeId: 'n1' | 'n2', clusterStartMs = 1_000) {
     }),
     isIsolated: () => false,
     hasUnsyncedPeer: () => false,
+    hasAbsentPeer: () => false,
     settleMs: 0,
   })
   onTestFinished(() => events.close())
-  await events.start([])
+  await events.start({ online: [], unshared: [] })
   const addPeer = (id: string) => {
     table.addNode(id, `${id}:8003`, 0)
     table.upsertKey(id, FEATURES_KEY, 'later-tenant-cutoffs', 0)
@@ -43,7 +49,7 @@ async function startNode(nodeId: 'n1' | 'n2', clusterStartMs = 1_000) {
   })
   const setUpstreams = (endpoint: string, count: number) =>
     table.upsertKey('n2', endpointKey(asRouteKey(endpoint)), String(count), 0)
-  return { table, events, ids, addPeer, setUpstreams }
+  return { table, events, log, ids, addPeer, setUpstreams }
 }
 
 test('ClusterEvents: a node that takes over repeats the first event of a subject with the same ID', async () => {
@@ -90,4 +96,31 @@ test('ClusterEvents: IDs are not reused when an evicted endpoint returns', async
     setUpstreams(name, 0)
   }
   expect(new Set(ids.shop).size).toBe(4)
+})
+
+test('ClusterEvents: a false event that arrives late is corrected, even after its correction', async () => {
+  const [node, cutOff] = [await startNode('n1'), await startNode('n1')]
+  node.setUpstreams('shop', 1)
+  for (const count of [1, 0, 1]) cutOff.setUpstreams('shop', count)
+  const [, offline, online] = cutOff.log.all().filter(({ subject }) => subject === 'shop')
+  const streamed: PikoEvent[] = []
+  node.log.subscribe((events) => streamed.push(...events))
+  node.log.add({ ...online!, nodeId: 'n2' })
+  node.log.addMissed([{ ...offline!, nodeId: 'n2' }])
+  await vi.advanceTimersByTimeAsync(500)
+  expect(streamed.map(({ type }) => type.slice(9))).toEqual(['online', 'offline', 'online'])
+})
+
+test('ClusterEvents: a sync of outdated or consistent events causes no new event', async () => {
+  const { log, ids, setUpstreams } = await startNode('n1', 1_000_000)
+  setUpstreams('shop', 1)
+  const online = { ...log.all().at(-1)!, nodeId: 'n2' }
+  const offline = { ...online, type: 'endpoint.offline' } as const
+  log.addMissed([{ ...offline, id: 'before-start', timeMs: 0 }])
+  log.addMissed([
+    { ...offline, id: 'a' },
+    { ...online, id: 'b' },
+  ])
+  await vi.advanceTimersByTimeAsync(10_000)
+  expect(ids.shop).toHaveLength(1)
 })

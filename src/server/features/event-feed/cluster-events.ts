@@ -1,6 +1,7 @@
 import type { ClusterTable, ClusterTableWatcher } from '#core/routing-table/cluster-table.ts'
 import { getReportedStatus, type ClusterNode } from '#core/routing-table/node.ts'
 import { asRouteKey, type RouteKey } from '#core/routing-table/route-key.ts'
+import { BoundedMap } from '#std/bounded-map.ts'
 import type { Calls } from '../../cluster/rpc/call.ts'
 import type { NodeOrder } from '../../cluster/rpc/node-order.ts'
 import { listHandler, readList, defineListCall } from '../../cluster/rpc/peer-pages.ts'
@@ -9,22 +10,42 @@ import type { NewEvent, PikoEvent } from '../../base/events/event.ts'
 import { toRouteKey, splitRouteKey } from '../../base/tenants/route-key.ts'
 import {
   ClusterChanges,
+  OFFLINE_ENDPOINTS_MAX,
+  type Change,
   type LastEvent,
   type Subject,
   type SubjectState,
 } from './cluster-changes.ts'
+import type { EventLog } from './event-log.ts'
 
 /** How often to check whether a pending state change is due to be emitted as an event. */
 const CHECK_INTERVAL_MS = 500
 
+/**
+ * Synced events that precede this node's start by more than this are history. They say less about
+ * an endpoint than the last events that the node has fetched.
+ */
+const HISTORY_AGE_MS = 60_000
+
+/** The last endpoint events that a node must remember across a restart. */
+export interface SavedEvents {
+  /** Those of the online endpoints, which must not be emitted again. */
+  readonly online: readonly LastEvent[]
+  /** Those that it emitted while a peer was absent. They may be false, and unknown to its peers. */
+  readonly unshared: readonly LastEvent[]
+}
+
 export interface ClusterEventsOptions {
   readonly table: ClusterTable
   readonly bus: EventBus
+  readonly log: EventLog
   readonly calls: Calls
   readonly nodeOrder: NodeOrder
   readonly isIsolated: () => boolean
   /** Whether there is a peer whose most recent events this node has not fetched yet. */
   readonly hasUnsyncedPeer: () => boolean
+  /** Whether a node may be running that this node cannot reach. */
+  readonly hasAbsentPeer: () => boolean
   /**
    * The debounce period: how long an endpoint must have no upstreams before `endpoint.offline` is
    * emitted.
@@ -44,34 +65,37 @@ export class ClusterEvents implements ClusterTableWatcher {
    * precedence.
    */
   private savedIds: ReadonlySet<string> = new Set()
+  /** `SavedEvents.unshared` by endpoint. */
+  private readonly unsharedEvents = new BoundedMap<string, LastEvent>(OFFLINE_ENDPOINTS_MAX)
+  /** Whether `unsharedEvents` has events from disk that a peer may never have received. */
+  private needsReview = false
+  private readonly startedMs = Date.now()
   private readonly timer: NodeJS.Timeout
 
   constructor(options: ClusterEventsOptions) {
     this.options = options
-    const { table, bus, nodeOrder, isIsolated, settleMs } = options
+    const { table, bus, log, nodeOrder, isIsolated, settleMs } = options
     this.changes = new ClusterChanges({
       settleMs,
       getRank: () => (isIsolated() ? undefined : nodeOrder.rank),
       hasUnsyncedPeer: options.hasUnsyncedPeer,
       getEpoch: (subject) => getEpoch(subject, nodeOrder),
-      emit: ({ kind, name, type, last }) => {
-        const id = last === '' ? {} : { id: deriveEventId(type, kind, name, last) }
-        return bus.emit({ type, ...toEventSubject({ kind, name }), ...id }).id
-      },
+      emit: (change) => this.emit(change),
     })
-    this.timer = setInterval(() => this.changes.tick(performance.now()), CHECK_INTERVAL_MS).unref()
+    this.timer = setInterval(() => this.tick(), CHECK_INTERVAL_MS).unref()
     table.watch(this)
     bus.subscribe((event) => {
       const peerEvent = event.nodeId === bus.nodeId ? undefined : toLastEvent(event)
-      if (peerEvent !== undefined) this.changes.recordPeerEvent(peerEvent, performance.now())
+      if (peerEvent?.kind === 'node') this.changes.recordPeerEvent(peerEvent, performance.now())
     })
+    log.subscribe((events, isSynced) => this.recordEndpointEvents(events, isSynced))
   }
 
   /**
    * Fetches the last event of each node and endpoint from the peers, then starts emitting events.
    * Uses the events saved on disk if the peers have none.
    */
-  async start(savedEvents: readonly LastEvent[]): Promise<void> {
+  async start({ online: savedEvents, unshared }: SavedEvents): Promise<void> {
     const { table, nodeOrder, calls } = this.options
     const lastEvents = await fetchLastEvents({
       calls,
@@ -81,6 +105,8 @@ export class ClusterEvents implements ClusterTableWatcher {
     })
     const isFirstNode = lastEvents?.length === 0
     if (isFirstNode) this.savedIds = new Set(savedEvents.map(({ id }) => id))
+    for (const event of unshared) this.unsharedEvents.set(event.name, event)
+    this.needsReview = unshared.length > 0
     this.changes.start(isFirstNode ? savedEvents : lastEvents, performance.now())
   }
 
@@ -95,13 +121,13 @@ export class ClusterEvents implements ClusterTableWatcher {
     this.changes.mergeLastEvents(endpointEvents, performance.now(), this.savedIds)
   }
 
-  /**
-   * Returns the `endpoint.online` event of each online endpoint, or undefined if this node has not
-   * started emitting events.
-   */
-  getOnlineEvents(): LastEvent[] | undefined {
+  /** Returns the events to save, or undefined if this node has not started emitting events. */
+  getSavedEvents(): SavedEvents | undefined {
     if (!this.changes.isStarted) return undefined
-    return [...this.changes.getLastEvents()].filter(({ type }) => type === 'endpoint.online')
+    const online = [...this.changes.getLastEvents()].filter(
+      ({ type }) => type === 'endpoint.online',
+    )
+    return { online, unshared: [...this.unsharedEvents.values()] }
   }
 
   close(): void {
@@ -119,6 +145,55 @@ export class ClusterEvents implements ClusterTableWatcher {
 
   endpointChanged(routeKey: RouteKey, isServed: boolean): void {
     this.setState({ kind: 'endpoint', name: routeKey }, isServed ? 'online' : 'offline')
+  }
+
+  private emit({ kind, name, type, last }: Change): string {
+    const { bus, log, hasAbsentPeer } = this.options
+    let derivedId = deriveEventId(type, kind, name, last)
+    // If `last` arrived after its own correction, that correction's ID is taken.
+    if (kind === 'endpoint') while (log.has(derivedId)) derivedId = deriveEventId(derivedId)
+    const { id } = bus.emit({
+      type,
+      ...toEventSubject({ kind, name }),
+      ...(last !== '' && { id: derivedId }),
+    })
+    if (kind === 'node') return id
+    if (hasAbsentPeer()) this.unsharedEvents.set(name, { kind, name, type, id })
+    else this.unsharedEvents.delete(name)
+    return id
+  }
+
+  /**
+   * Takes each endpoint's last event from the log, as a stream does. An event that is false, or
+   * that a sync brings out of order, then differs from the endpoint's state and gets corrected.
+   */
+  private recordEndpointEvents(events: readonly PikoEvent[], isSynced: boolean): void {
+    const isNews = ({ nodeId, timeMs }: PikoEvent): boolean =>
+      isSynced ? timeMs >= this.startedMs - HISTORY_AGE_MS : nodeId !== this.options.bus.nodeId
+    const lastEvents = new Map<string, LastEvent>()
+    for (const event of events.filter(isNews).map(toLastEvent)) {
+      if (event?.kind === 'endpoint') lastEvents.set(event.name, event)
+    }
+    for (const event of lastEvents.values()) {
+      if (!this.needsReview) this.unsharedEvents.delete(event.name)
+      this.changes.recordPeerEvent(event, performance.now())
+    }
+  }
+
+  private tick(): void {
+    const { nodeOrder, hasUnsyncedPeer } = this.options
+    if (this.needsReview && nodeOrder.peers().length > 0 && !hasUnsyncedPeer())
+      this.reviewUnsharedEvents()
+    this.changes.tick(performance.now())
+  }
+
+  /** Restores the events of the previous process that no peer received, but a webhook may have. */
+  private reviewUnsharedEvents(): void {
+    this.needsReview = false
+    for (const event of this.unsharedEvents.values()) {
+      if (this.options.log.has(event.id)) this.unsharedEvents.delete(event.name)
+      else this.changes.recordPeerEvent(event, performance.now())
+    }
   }
 
   private setState(subject: Subject, state: SubjectState): void {

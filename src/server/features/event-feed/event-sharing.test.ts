@@ -16,7 +16,12 @@ function twoNodes() {
       bus,
       log,
       calls: calls.from(id),
-      nodeOrder: { peers: () => [`n${2 - index}`], getStartedMs: () => 0, mayRejoin: () => true },
+      nodeOrder: {
+        peers: () => [`n${2 - index}`],
+        unreachablePeers: () => [],
+        getStartedMs: () => 0,
+        mayRejoin: () => true,
+      },
       timers: SYSTEM_TIMERS,
     })
     calls.handle(id, ...sharing.peerLists.handlers)
