@@ -13,7 +13,6 @@ import { TlsDialer } from '#io/net/tls/tls-dialer.ts'
 import { describeError } from '#std/errors.ts'
 import { formatHostPort, type HostPort } from '#std/host-port.ts'
 import { CLIENT_BUDGET } from '#io/mux/client-budget.ts'
-import { RESPONSE_MEMORY } from '../service/memory-admission.ts'
 import { FailureReasons } from '../service/service-failure.ts'
 
 export interface NetworkServiceOptions {
@@ -112,7 +111,6 @@ export class NetworkService {
     const { dialer, timeoutMs, flusher } = this.options
     return (this.socketPool = new SocketPool({
       budget: CLIENT_BUDGET,
-      responseMemory: RESPONSE_MEMORY,
       ...POOL_OPTIONS,
       address: this.target,
       dialer,

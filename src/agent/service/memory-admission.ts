@@ -1,14 +1,11 @@
 import { getDeclaredLength } from '#core/http1/body/body-framing.ts'
 import { AGENT_MEMORY_ERROR } from '#core/protocol/error-strings.ts'
 import type { Stream } from '#core/yamux/stream.ts'
-import { ResponseMemory } from '#io/memory/response-memory.ts'
 import { isSmallBody } from '#io/mux/buffer-budget.ts'
 import { CLIENT_BUDGET } from '#io/mux/client-budget.ts'
 import { ERROR_REPLIES, type LocalReply } from '#io/net/http/local-reply.ts'
 import { getSender } from './request-sender.ts'
 import type { ServiceRequest } from './service-request.ts'
-
-export const RESPONSE_MEMORY = new ResponseMemory(CLIENT_BUDGET.memory)
 
 export const LOW_MEMORY_REPLY: LocalReply = {
   ...ERROR_REPLIES.lowMemory,

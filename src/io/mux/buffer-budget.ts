@@ -12,6 +12,7 @@ import {
 } from '#std/receive-budget.ts'
 import { BUFFER_FRACTION, getMemoryLimit } from '../memory/memory-limit.ts'
 import { ProcessMemory, SAMPLE_INTERVAL_MS, USAGE_MARKS } from '../memory/process-memory.ts'
+import { ResponseMemory } from '../memory/response-memory.ts'
 
 /** The fractions of the budget at which each step begins. */
 const MARKS = { moderate: 1 / 4, high: 3 / 8, throttle: 1 / 2, refuse: 3 / 4 } as const
@@ -56,6 +57,7 @@ export const STALLED_MS = 120_000
  */
 export class BufferBudget implements ReceiveBudget, BufferHolderSet {
   readonly memory: ProcessMemory
+  readonly responses: ResponseMemory
   private readonly size: number | ((limitBytes: number) => number) | undefined
   /** Not a Set, because requests add and remove members. See SlotSet. */
   private readonly holderSets: BufferHolderSet[] = []
@@ -75,6 +77,7 @@ export class BufferBudget implements ReceiveBudget, BufferHolderSet {
   constructor(size?: BufferBudget['size'], memory = new ProcessMemory(getMemoryLimit())) {
     this.size = size
     this.memory = memory
+    this.responses = new ResponseMemory(memory)
   }
 
   /** The configured size, or less if the rest of the process has taken the memory. */

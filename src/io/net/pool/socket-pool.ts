@@ -45,9 +45,9 @@ export interface SocketPoolOptions {
     /** If true, reads are smaller, because the last read of a slow response stays in memory. */
     readonly shouldEconomize: boolean
     readonly memory: Pick<ProcessMemory, 'sockets'>
+    /** Chooses the size of each socket's receive buffer. */
+    readonly responses: Pick<ResponseMemory, 'prepareSocket' | 'tryEnlarge'>
   }
-  /** Chooses the size of each socket's receive buffer. */
-  readonly responseMemory?: Pick<ResponseMemory, 'prepareSocket' | 'tryEnlarge'>
   /**
    * The cached result of probing the service for HTTP/1.1 support. While the cache says that
    * HTTP/1.1 is supported, each TLS handshake rechecks this with ALPN.
@@ -286,10 +286,10 @@ export class SocketPool {
   }
 
   private limitBuffers({ link }: PooledSocket, socket: Socket): void {
-    const { budget, responseMemory } = this.options
+    const { budget } = this.options
     budget?.memory.sockets?.limitBoth(socket, SERVICE_UNSENT_BYTES_MAX)
     link.tryEnlarge = hasSmallBuffer(socket)
-      ? () => responseMemory?.tryEnlarge(socket) === true
+      ? () => budget?.responses.tryEnlarge(socket) === true
       : undefined
   }
 
@@ -304,7 +304,7 @@ export class SocketPool {
   }
 
   private connect(pooledSocket: PooledSocket, onread: OnReadOpts | undefined): void {
-    const { tls, keepAliveMs, connectionsMax, responseMemory } = this.options
+    const { tls, keepAliveMs, connectionsMax, budget } = this.options
     this.setMaxAge(pooledSocket)
     const options = {
       allowHalfOpen: true,
@@ -314,7 +314,7 @@ export class SocketPool {
       // A TLS socket has its own buffers.
       ...(onread !== undefined && tls === undefined && { onread }),
       // Nothing would enlarge the receive buffer of a detached socket.
-      beforeConnect: onread && responseMemory?.prepareSocket,
+      beforeConnect: onread && budget?.responses.prepareSocket,
     }
     pooledSocket.dial((done) =>
       this.limit.reserve({
