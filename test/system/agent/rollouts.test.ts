@@ -301,3 +301,35 @@ test('a rollout that is taken back names the devices that cannot return', async 
   device.report({ ...UPDATED, group: 'other' })
   await expectHealth(cluster, 'rolled-back')
 })
+
+test.each(['one node', 'two nodes'])('agents that share a name count on %s', async (layout) => {
+  const cluster = await start()
+  const { piko, publish, api, startDevice, signProgram, addPeer } = cluster
+  const other = layout === 'one node' ? cluster : await addPeer()
+  const failed = { ...STATUS, failure: { ...FAILURE, version: VERSION } }
+  const outdated = startDevice('clone', STATUS, UPDATED.previous.version)
+  await eventually(async () => expect((await api.get('listAgents')).total).toBe(1))
+  const updated = other.startDevice('clone', UPDATED)
+  await publish(signProgram(UPDATED.build.sha256))
+  await piko('rollout set canary --percent 100')
+  const expectRollout = async (pattern) =>
+    eventually(async () => expect((await piko('rollout get canary')).stdout).toMatch(pattern))
+  await expectRollout(/state: +active[^]*1 updated, 1 pending/)
+
+  outdated.report(failed)
+  await expectRollout(/degraded[^]*1 updated, 0 pending, 1 failed[^]*clone: not-connected/)
+  expect((await piko('device list --search update-failed')).stdout).toContain('clone')
+  expect((await api.get('listEvents', { query: { types: 'update.*' } })).events).toMatchObject([
+    { subject: 'clone', data: { running_version: UPDATED.previous.version } },
+  ])
+
+  // The machine that has returned connects last.
+  await outdated.program.stop('SIGKILL')
+  startDevice('clone', { ...STATUS, build: UPDATED.previous }, UPDATED.previous.version)
+  await expectRollout(/1 updated, 1 pending/)
+  const claims = { version: VERSION, from: [UPDATED.build.sha256], to: [UPDATED.previous] }
+  await publish(makeRollback(claims))
+  await expectRollout(/rolling-back \(1 not returned/)
+  await updated.program.stop('SIGKILL')
+  await expectRollout(/rolled-back/)
+})

@@ -137,7 +137,7 @@ class AgentDirectory implements AgentLookup {
     this.node = node
     this.primary = primary
     this.agents = new AgentTable(node.config.admin.rememberGoneMs)
-    this.agents.onUpdateFailure = (row) => this.onUpdateFailure(row)
+    this.agents.onUpdateFailure = (row, report) => this.onUpdateFailure(toFailedDevice(row, report))
     this.feedReader = new FeedReader(node.table, node.calls, this.agents)
     this.lastSeenSaver = new LastSeenSaver(this.agents, node.records)
     this.duplicateDetector = new DuplicateDetector(node, this.agents)
@@ -198,9 +198,8 @@ class AgentDirectory implements AgentLookup {
     return { ...counts, missing_nodes: this.feedReader.missingNodes }
   }
 
-  private onUpdateFailure(row: AgentRow): void {
+  private onUpdateFailure(device: FailedDevice | undefined): void {
     if (this.primary?.nodeOrder.coordinatorId !== this.node.nodeId) return
-    const device = toFailedDevice(row)
     if (device !== undefined) for (const listener of this.failureListeners) listener(device)
   }
 

@@ -1,5 +1,6 @@
 import type { DeletedTenants } from '../../../base/tenants/deleted-tenants.ts'
 import type { AgentName, AgentRecord } from '../agent-record.ts'
+import { dedupeReports, type DeviceReport } from './device-reports.ts'
 import type { AgentFeedEntry } from './local-agents.ts'
 import {
   type LastSeen,
@@ -28,6 +29,7 @@ interface AgentPresence {
   readonly tunnels: number
   readonly lastSeen: LastSeen
   readonly machine: string | undefined
+  readonly reports: AgentFeedEntry['reports']
 }
 
 export const LISTED_AGENT_STATES = ['online', 'gone', 'pending', 'removed'] as const
@@ -39,6 +41,9 @@ const OFFLINE_AGENTS_MAX = 20_000
 
 /** The number of rows scanned per event-loop iteration, which takes a few milliseconds. */
 const SCAN_BATCH_SIZE = 5_000
+
+/** How many update failures are remembered for each name. */
+const KNOWN_FAILURES_MAX = 16
 
 const NO_PRESENCES: readonly AgentPresence[] = []
 
@@ -59,8 +64,8 @@ export class AgentRow {
   savedAtMs = 0
   /** Whether the agent's key pair is connected from several machines at once. */
   isDuplicated = false
-  /** Identifies the latest update failure, so that a reconnect does not report it again. */
-  knownFailureId: string | undefined
+  /** Identifies the latest update failures, so that a reconnect does not report them again. */
+  knownFailureIds: readonly string[] | undefined
   /**
    * The agent's listeners at the time the row was last indexed. Needed to remove the row from the
    * endpoint index.
@@ -117,6 +122,14 @@ export class AgentRow {
     return mergedLastSeen ?? this.lastKnown
   }
 
+  /** The distinct reports of the connected machines with this name, or else the last known one. */
+  get reports(): readonly DeviceReport[] {
+    if (this.presences.length === 0) return toReports(this.lastKnown)
+    return dedupeReports(
+      this.presences.flatMap(({ reports, lastSeen }) => reports ?? toReports(lastSeen)),
+    )
+  }
+
   /**
    * Returns the labels of the join key and of the given listeners, formatted as `region=eu`. The
    * join key's labels take precedence.
@@ -155,7 +168,7 @@ export class AgentRow {
     const searchableValues = [name, this.tenantId, this.state, version, platform, address]
     if (this.isDuplicated) searchableValues.push('duplicated')
     if (update !== undefined) searchableValues.push(`update-group=${update.group}`)
-    if (update?.failure !== undefined && this.mayConnect) searchableValues.push('update-failed')
+    if (this.reports.some(getFailureId) && this.mayConnect) searchableValues.push('update-failed')
     this.listeners = listeners
     this.labelText = this.getLabels(listeners).join('\n').toLowerCase()
     this.searchText = [...searchableValues, ...listeners.map(getListenerEndpoint), this.labelText]
@@ -181,8 +194,8 @@ export class AgentTable {
    * DuplicateDetector checks each of them.
    */
   readonly suspectedClones = new Set<AgentRow>()
-  /** Called when an agent reports an update failure that differs from its previous one. */
-  onUpdateFailure: (row: AgentRow) => void = () => {}
+  /** Called when an agent reports a new update failure. */
+  onUpdateFailure: (row: AgentRow, report: DeviceReport) => void = () => {}
   private readonly retentionMs: number
   private readonly rows = new Map<string, AgentRow>()
   /** The offline, non-enrolled agents, in the order in which they went offline. */
@@ -232,7 +245,9 @@ export class AgentTable {
     // redundant.
     const areRecordsUnchanged = row.enrolledRecord === record && row.candidate === candidate
     if (record !== undefined && areRecordsUnchanged && row.savedAtMs === savedLastSeen?.atMs) return
-    if (row.lastSeen === undefined) row.knownFailureId = getFailureId(savedLastSeen)
+    if (row.lastSeen === undefined)
+      row.knownFailureIds =
+        savedLastSeen?.update?.failure && toReports(savedLastSeen).map(getFailureId)
     row.enrolledRecord = record
     row.candidate = candidate
     row.savedAtMs = savedLastSeen?.atMs ?? 0
@@ -243,22 +258,30 @@ export class AgentTable {
 
   /** Applies one entry from a process's change feed to the table. */
   applyChange(feed: AgentFeed, change: Omit<AgentFeedEntry, 'serial'>): void {
-    const { id, tunnels, sighting: lastSeen, machine } = change
+    const { id, tunnels, sighting: lastSeen, machine, reports } = change
     const row = this.getOrCreateRow(id)
     const otherPresences = row.presences.filter((presence) => presence.feed !== feed)
     // Use `concat` to save memory: it allocates the exact length, whereas a spread leaves spare
     // capacity in every row.
     row.presences =
-      tunnels > 0 ? otherPresences.concat({ feed, tunnels, lastSeen, machine }) : otherPresences
+      tunnels > 0
+        ? otherPresences.concat({ feed, tunnels, lastSeen, machine, reports })
+        : otherPresences
     if (tunnels === 0) row.mergeLastKnown(lastSeen)
     if (summarizeMachines(row.presences.map((presence) => presence.machine)) === SEVERAL_MACHINES) {
       this.suspectedClones.add(row)
     } else if (this.suspectedClones.delete(row)) row.isDuplicated = false
     this.reindex(row)
-    const failureId = lastSeen.update && getFailureId(row.lastSeen)
-    if (failureId === undefined || failureId === row.knownFailureId) return
-    row.knownFailureId = failureId
-    this.onUpdateFailure(row)
+    if (lastSeen.update !== undefined) this.reportNewFailures(row)
+  }
+
+  private reportNewFailures(row: AgentRow): void {
+    for (const report of row.reports.filter(getFailureId).slice(0, KNOWN_FAILURES_MAX)) {
+      const { knownFailureIds = [] } = row
+      if (knownFailureIds.includes(getFailureId(report))) continue
+      row.knownFailureIds = [getFailureId(report), ...knownFailureIds].slice(0, KNOWN_FAILURES_MAX)
+      this.onUpdateFailure(row, report)
+    }
   }
 
   markDuplicated(row: AgentRow, isDuplicated: boolean): void {
@@ -323,9 +346,13 @@ export class AgentTable {
   }
 }
 
-function getFailureId(lastSeen: LastSeen | undefined): string | undefined {
-  const failure = lastSeen?.update?.failure
-  return failure && [failure.version, failure.attempt, failure.reason].join('\n')
+function toReports(lastSeen: LastSeen | undefined): DeviceReport[] {
+  return lastSeen?.update ? [{ version: lastSeen.version, update: lastSeen.update }] : []
+}
+
+/** Returns an empty string if the report has no failure. */
+function getFailureId({ update: { failure } }: DeviceReport): string {
+  return failure ? [failure.version, failure.attempt, failure.reason].join('\n') : ''
 }
 
 /**

@@ -4,6 +4,7 @@ import { isObject } from '#std/shape.ts'
 import { type Calls, defineCall } from '../../../cluster/rpc/call.ts'
 import { type MissingNode, reachableIds } from '../../../cluster/rpc/gather.ts'
 import type { AgentTable, AgentFeed } from './agent-table.ts'
+import { parseReport } from './device-reports.ts'
 import type { FeedPage, FeedCursors } from './local-agents.ts'
 import { LAST_SEEN } from './last-seen.ts'
 
@@ -113,7 +114,8 @@ export class FeedReader {
     feed.readAtMs = Date.now()
     for (const change of changes) {
       const sighting = LAST_SEEN.parse(change.sighting)
-      if (sighting !== undefined) this.agents.applyChange(feed, { ...change, sighting })
+      const reports = change.reports?.flatMap((report) => parseReport(report) ?? [])
+      if (sighting !== undefined) this.agents.applyChange(feed, { ...change, sighting, reports })
       feed.serial = change.serial
     }
   }

@@ -9,6 +9,7 @@ import {
 } from '../../update-reports.ts'
 import type { AgentVersionsDocument } from './agent-operations.ts'
 import type { AgentRow, AgentTable } from './agent-table.ts'
+import type { DeviceReport } from './device-reports.ts'
 import { type LastSeen, splitAgentDirectoryId } from './last-seen.ts'
 
 type Mutable<Value> = { -readonly [Key in keyof Value]: Value[Key] }
@@ -70,11 +71,13 @@ export async function countVersions(
   return { versions, total }
 }
 
-export function toFailedDevice({ id, lastSeen }: AgentRow): FailedDevice | undefined {
-  if (lastSeen?.update?.failure === undefined) return undefined
-  const { group, failure } = lastSeen.update
+export function toFailedDevice(
+  { id }: AgentRow,
+  { version, update }: DeviceReport,
+): FailedDevice | undefined {
+  const { group, failure } = update
   const { name, tenantId } = splitAgentDirectoryId(id)
-  return { name, tenantId, group, version: lastSeen.version, failure }
+  return failure && { name, tenantId, group, version, failure }
 }
 
 /** Visits the devices that have connected before and still may, whether online or not. */
@@ -85,7 +88,10 @@ async function visitDevices(
   for await (const batch of agents.scanBatches()) {
     for (const row of batch) {
       const { lastSeen } = row
-      if (lastSeen !== undefined && row.mayConnect) visit(row, lastSeen)
+      if (lastSeen === undefined || !row.mayConnect) continue
+      const { reports } = row
+      if (reports.length === 0) visit(row, lastSeen)
+      for (const report of reports) visit(row, { ...lastSeen, ...report })
     }
   }
 }
