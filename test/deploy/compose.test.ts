@@ -60,6 +60,14 @@ test.each([0, 1_234])(
       ),
     )
 
+    await run('echo a passphrase that is long enough > passphrase')
+    const backUp = (path) => run(`piko backup create ${path} --passphrase-file passphrase`)
+    await expect(backUp('/tmp/piko.backup')).rejects.toThrow(/read-only/i)
+    await backUp('piko.backup')
+    await expect(run('export PIKO_ADMIN_URL=http://127.0.0.1:1', 'piko node list')).rejects.toThrow(
+      /piko: .*127\.0\.0\.1:1\b/,
+    )
+
     const [node] = JSON.parse(docker('inspect', 'piko-test-piko-1'))
     expect(node.Config.User).toBe(uid === 0 ? '65532:65532' : '1234:1234')
     expect(docker('port', node.Id, '8002')).toBe('127.0.0.1:8002')

@@ -59,15 +59,22 @@ function parseMount(line: string): Record<'root' | 'point' | 'type', string> {
   return { root, point, type: fields[fields.indexOf('-') + 1] ?? '' }
 }
 
-/** Adds a first step that makes the other steps work on a host without Piko. */
+/**
+ * Adds a first step that makes the other steps work on a host without Piko. The container is
+ * read-only, so that writing a file outside the mount fails, instead of losing the file. It gets a
+ * terminal only if nothing is redirected, because Docker's terminal merges stdout and stderr.
+ */
 export function addShellFunction(plan: Plan, { dir, image }: InitConfig): Plan {
   const flags = [
-    `--rm --network host --user ${process.getuid?.()}:${process.getgid?.()} ${MOUNT_FLAGS}`,
+    '$tty --rm --read-only --network host',
+    `--user ${process.getuid?.()}:${process.getgid?.()} ${MOUNT_FLAGS}`,
+    String.raw`$(env | sed -n 's/^\(PIKO_[A-Z_]*\)=.*/--env \1/p')`,
     `--env XDG_CONFIG_HOME=${shellQuote(join('/work', dir, LOGINS_DIR))}`,
   ]
+  const setTty = 'local tty=; [ -t 0 ] && [ -t 1 ] && [ -t 2 ] && tty=-it'
   const step = `Stay in the directory that you mounted. In each terminal, make "piko" run the image:
 
-    piko() { docker run ${flags.join(' ')} ${quoteImage(image)} "$@"; }`
+    piko() { ${setTty}; docker run ${flags.join(' ')} ${quoteImage(image)} "$@"; }`
   return { ...plan, secrets: [...plan.secrets, `${LOGINS_DIR}/`], steps: [step, ...plan.steps] }
 }
 
