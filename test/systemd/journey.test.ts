@@ -196,7 +196,7 @@ describe('a node set up by piko init, with agents from the one-line installer', 
     const failed = await server.run(`${install} --admin.bind-addr :8080`)
     expect(failed).toMatchObject({
       code: 1,
-      output: expect.stringMatching(/8080[^]*did not start/),
+      output: expect.stringMatching(/admin port.*8080 is already in use/),
     })
     await server.must(install)
     expect(await server.must('stat -c %U piko/signing.pem /etc/passwd')).toBe('root\nroot')

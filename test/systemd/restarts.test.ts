@@ -147,8 +147,7 @@ async function failInstall(role: Role, line: string): Promise<string> {
 
 describe('from 0.4.0', () => {
   test('a node that fails after loading its state is rolled back, and systemd releases the ports', async () => {
-    const line = installLine('server', 'current', '--admin.bind-addr 127.0.0.1:22')
-    expect(await failInstall('server', line)).toContain('port 22 is already in use')
+    expect(await failInstall('server', installLine('server', 'crashes'))).toContain('late crash')
     expect(await listSockets()).toBe('')
   })
 
@@ -218,9 +217,12 @@ describe('socket activation', () => {
     expect(await listSockets()).toBe('[::1]:8011 [::]:443 [::]:80')
   })
 
-  test('an upgrade to an address that the machine does not have is rolled back', async () => {
+  test('an upgrade to an address that the machine does not have is refused', async () => {
+    const before = await snapshot('server')
     const line = installLine('server', 'current', '--proxy.bind-addr 198.18.0.99:443')
-    expect(await failInstall('server', line)).toContain('not assigned to this machine')
+    const { code, output } = await server.run(line)
+    expect(output).toContain('not assigned to this machine')
+    expect([code, output.includes(RESTORED), await snapshot('server')]).toEqual([1, false, before])
     expect(await listSockets()).toBe('[::1]:8011 [::]:443 [::]:80')
     expect(await server.must(`systemctl list-units --failed --no-legend 'piko-*'`)).toBe('')
   })

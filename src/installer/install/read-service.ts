@@ -31,7 +31,7 @@ import {
   SERVER_SERVICE_NAMES,
   type ServiceNames,
 } from './service-names.ts'
-import type { Service } from './service.ts'
+import type { RequiredPort, Service } from './service.ts'
 import { isClusterNode } from './socket-units.ts'
 
 /**
@@ -62,7 +62,8 @@ export const RETRY_REFUSED_FLAG = '--connect.retry-refused'
 const DIRECTORY_FLAG = 'downloads.dir'
 
 const SUDO_DATABASE_NOTE =
-  'the service gets no PG* variables. sudo removes them; if state_url relies on any, use sudo -E'
+  'the service gets no PG* variables. sudo removes them; if state_url relies on any, name them ' +
+  'in sudo --preserve-env=NAME,NAME'
 
 const VALUE_VARIABLES =
   /^(PIKO_(URL|TOKEN|JOIN_KEY)|(HTTPS?|ALL|NO)_PROXY|(https?|all|no)_proxy|OTEL_\w+)$/
@@ -97,14 +98,35 @@ export function readServerService(invocation: InstallInvocation): Service {
   checkArguments({ words: ['install', 'server'], arguments: '' }, commandLine.positionals)
   const config = peekSettings(serverConfig, invocation) as ServerConfig
   const extraFlags = config.stateDir === '' ? [stateFlag(SERVER_SERVICE_NAMES)] : []
-  const service = buildService(
-    { names: SERVER_SERVICE_NAMES, words: ['server'], root: serverConfig, extraFlags },
-    invocation,
-  )
+  const command = { names: SERVER_SERVICE_NAMES, words: ['server'], root: serverConfig, extraFlags }
+  const service = { ...buildService(command, invocation), requiredPorts: listRequiredPorts(config) }
   // A cluster node must refuse connections while it is down, so that clients try another node.
   return isClusterNode(config)
     ? { ...service, isClusterNode: true }
     : { ...service, socketAddresses: getActivatedAddresses(config) }
+}
+
+/** Omits `proxy.tcp_ports`, which a node keeps trying to bind while it serves. */
+function listRequiredPorts({
+  proxy,
+  upstream,
+  admin,
+  cluster,
+  acme,
+}: ServerConfig): RequiredPort[] {
+  const udp = { gossip: cluster.gossip.bindAddr, 'acme.dns': acme.dns.bindAddr }
+  const tcp = {
+    proxy: proxy.bindAddr,
+    redirect: proxy.redirectAddr,
+    upstream: upstream.bindAddr,
+    admin: admin.bindAddr,
+    ...udp,
+  }
+  return (['tcp', 'udp'] as const).flatMap((protocol) =>
+    Object.entries({ tcp, udp }[protocol]).flatMap(([name, address]) =>
+      address ? { name, protocol, address } : [],
+    ),
+  )
 }
 
 /**

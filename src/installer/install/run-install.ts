@@ -1,14 +1,12 @@
 import { realpathSync } from 'node:fs'
-import { createServer } from 'node:net'
 import { isSea } from 'node:sea'
-import { listen } from '#io/net/socket/listen.ts'
-import { describeError, errorCode } from '#std/errors.ts'
+import { describeError } from '#std/errors.ts'
 import type { CommandContext } from '#io/command/command.ts'
 import { ExitCode } from '#io/command/exit-code.ts'
 import { UsageError } from '#io/command/usage.ts'
 import { applyInstall } from './apply-install.ts'
+import { checkPorts } from './check-ports.ts'
 import { describeUpgrade } from './describe-upgrade.ts'
-import { lookUpId } from './file-access.ts'
 import { readInstallation } from './installation.ts'
 import { keepProgram } from './kept-program.ts'
 import { compareListeners } from './listener-changes.ts'
@@ -24,7 +22,6 @@ import { isRefusedBuild } from './update-settings.ts'
 
 const STOP_NOTE =
   '# A stopped agent is not restarted if it is disabled, or if its listeners change.\n'
-const TCP_LISTEN_STATE = '0A'
 
 /** Plans an installation, and prints the plan or applies it in a detached process. */
 export async function runInstall(
@@ -53,7 +50,7 @@ export async function runInstall(
     context.print(summary.replaceAll(/^(?=.)/gm, '# ') + formatPlan(service, plan))
     return ExitCode.ok
   }
-  await checkNewPorts(service)
+  await checkPorts(service)
   const journaledContext = withJournal(context)
   journaledContext.print(summary)
   return applyInstall(service, plan, journaledContext).catch((error: unknown) => {
@@ -93,34 +90,4 @@ function formatPlan({ names }: Service, plan: InstallPlan): string {
   const note = names.program === 'agent' ? STOP_NOTE : ''
   const rollbackSteps = formatSteps([...rollback, restart]).replaceAll(/^(?=.)/gm, '#   ')
   return `${steps}${note}# If the restart fails, these steps follow it instead:\n${rollbackSteps}`
-}
-
-/**
- * Rejects an upgrade to a port that another program uses. A rollback could not undo that, because
- * the previous program reads the same configuration file.
- */
-async function checkNewPorts({ names, socketAddresses }: Service): Promise<void> {
-  const installed = readInstallation(names, machine)
-  // A hand-written unit may run as another user, so its ports cannot be recognized.
-  if (installed?.isHandWritten !== false) return
-  const ownPorts = new Set([
-    ...installed.socketUnits.map((unit) => Number(/(\d+)\.socket$/.exec(unit)?.[1])),
-    ...listListeningPorts(lookUpId(names.user, '/etc/passwd', machine)),
-  ])
-  for (const address of socketAddresses.filter(({ port }) => !ownPorts.has(port))) {
-    const server = createServer()
-    await listen(server, address, 'new').catch((error: unknown) => {
-      if (error instanceof Error && errorCode(error.cause) === 'EADDRINUSE') throw error
-    })
-    server.close()
-  }
-}
-
-/** Returns the TCP ports on which a user's processes listen. */
-function listListeningPorts(uid: number): number[] {
-  return ['/proc/net/tcp', '/proc/net/tcp6']
-    .flatMap((path) => String(machine.read(path) ?? '').split('\n'))
-    .map((line) => line.trim().split(/\s+/))
-    .filter((columns) => columns[3] === TCP_LISTEN_STATE && Number(columns[7]) === uid)
-    .map(([, localAddress = '']) => Number.parseInt(localAddress.slice(-4), 16))
 }

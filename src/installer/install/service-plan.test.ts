@@ -354,7 +354,7 @@ describe.skipIf(process.platform === 'win32')('piko install --dry-run', () => {
     [{ PGSSLROOTCERT: 'system' }, /EnvironmentFile=/],
     [{ PGSSLKEY: file('db.key', 's3cret') }, /write \S+\/PGSSLKEY/],
     [{ PGPASSFILE: file('pgpass', 's3cret') }, /chmod 400 \S+\/PGPASSFILE/],
-    [{ SUDO_USER: 'ann' }, /use sudo -E/],
+    [{ SUDO_USER: 'ann' }, /sudo --preserve-env=/],
   ])('the environment %j matters only to a node with a database', async (env, expected) => {
     const { text } = await dryRun(DATABASE, env)
     expect(text).toMatch(expected)

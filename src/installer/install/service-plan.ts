@@ -308,7 +308,8 @@ function checkSecretsPreserved(
   if (lostSecrets.length === 0) return
   throw new UsageError(
     `${unit} was installed with ${[...new Set(lostSecrets)].join(', ')}; pass the same flags and ` +
-      `variables again (sudo -E preserves variables), or run "piko uninstall ${program}" first`,
+      'variables again (sudo needs --preserve-env=NAME), or run ' +
+      `"piko uninstall ${program}" first`,
   )
 }
 

@@ -21,6 +21,7 @@ export interface Service {
   readonly isClusterNode: boolean
   /** The addresses for systemd to keep open while the service restarts. */
   readonly socketAddresses: readonly HostPort[]
+  readonly requiredPorts?: readonly RequiredPort[]
   /** Notes to print for the operator. */
   readonly notes: readonly string[]
   /** Whether it has the installed agent's settings, apart from those that the command sets. */
@@ -29,6 +30,13 @@ export interface Service {
   readonly keptProgram?: KeptProgram
   /** Set for an agent with automatic updates. */
   readonly updates?: UpdateSettings | undefined
+}
+
+/** A port without which a node does not start. */
+export interface RequiredPort {
+  readonly name: string
+  readonly protocol: 'tcp' | 'udp'
+  readonly address: HostPort
 }
 
 /** How an installation changes an agent's listeners, by endpoint ID. */

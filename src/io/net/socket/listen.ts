@@ -75,7 +75,7 @@ export async function listenTcpAndUdp(
   }
 }
 
-export function isAddressInUse(error: unknown): error is ListenError {
+function isAddressInUse(error: unknown): boolean {
   return error instanceof ListenError && errorCode(error.cause) === 'EADDRINUSE'
 }
 
@@ -97,12 +97,18 @@ const PRIVILEGED_PORT_HINT =
   'AmbientCapabilities=CAP_NET_BIND_SERVICE in the systemd unit, or lower the ' +
   'net.ipv4.ip_unprivileged_port_start sysctl'
 
+const IN_USE_HINT = 'stop the process that is using it, or choose another port'
+const RESOLVER_HINT =
+  'a local resolver, such as systemd-resolved or dnsmasq, may be using the port on loopback; ' +
+  'set acme.dns.bind_addr to the address on which this machine receives queries, such as ' +
+  '10.0.0.5:53'
+
 /** Builds the error for a failed bind. `inUseHint` is the suggested fix if the port is in use. */
 export function listenError(
   address: HostPort,
   portName: string,
   cause: Error,
-  inUseHint = 'stop the process that is using it, or choose another port',
+  inUseHint = portName === 'acme.dns' && address.port === 53 ? RESOLVER_HINT : IN_USE_HINT,
 ): ListenError {
   return new ListenError('listen', formatListenError(address, portName, cause, inUseHint), {
     cause,

@@ -2,7 +2,7 @@ import { createSocket, type Socket as DatagramSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { createServer, isIPv6, type Socket } from 'node:net'
 import { SYSTEM_TIMERS, type Timers } from '#io/net/loop/timers.ts'
-import { isAddressInUse, listenError, listenTcpAndUdp } from '#io/net/socket/listen.ts'
+import { listenError, listenTcpAndUdp } from '#io/net/socket/listen.ts'
 import { peerAddress } from '#io/net/socket/peer-address.ts'
 import { clientNetwork } from '#std/client-network.ts'
 import { toError } from '#std/errors.ts'
@@ -17,10 +17,6 @@ export const CONNECTION_LIFETIME_MS = 10_000
 const SEND_QUEUE_MAX = 1_000
 
 const PORT_NAME = 'acme.dns'
-const RESOLVER_HINT =
-  'a local resolver, such as systemd-resolved or dnsmasq, may be using the port on loopback; ' +
-  'set acme.dns.bind_addr to the address on which this machine receives queries, such as ' +
-  '10.0.0.5:53'
 
 export type NameServerLimit = 'dns_queries' | 'dns_connections'
 
@@ -53,14 +49,9 @@ export class NameServer {
 
   /** Binds TCP and UDP to the same port. Rejects with a ListenError. */
   async listen(address: HostPort): Promise<HostPort> {
-    try {
-      return await listenTcpAndUdp(this.server, address, PORT_NAME, async ({ host, port }) =>
-        this.bindUdp(host, { ...address, port }),
-      )
-    } catch (error) {
-      if (address.port !== 53 || !isAddressInUse(error)) throw error
-      throw listenError(address, PORT_NAME, toError(error.cause), RESOLVER_HINT)
-    }
+    return listenTcpAndUdp(this.server, address, PORT_NAME, async ({ host, port }) =>
+      this.bindUdp(host, { ...address, port }),
+    )
   }
 
   close(): void {
