@@ -63,7 +63,7 @@ export function planKeepProgram(
     .filter((path) => machine.stat(path) !== undefined)
   return [
     commandStep('mkdir', paths.directory),
-    commandStep('ln', '-P', ...files, paths.directory),
+    commandStep('ln', ...files, paths.directory),
     fileStep(paths.build, JSON.stringify(build)),
     fileStep(paths.probation, JSON.stringify(probation)),
   ]

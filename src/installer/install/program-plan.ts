@@ -54,8 +54,7 @@ export function planSharedProgram(
   { programDir, unit }: Readonly<Record<'programDir' | 'unit', string>>,
   machine: Machine,
 ): { readonly steps: readonly Step[]; readonly notes: readonly string[] } {
-  const steps =
-    node === undefined ? [] : planReplace(SHARED_NODE, join(programDir, 'node'), planHardLink)
+  const steps = node === undefined ? [] : [planSharedNode(programDir)]
   const dependentUnit = findDependentUnit(unit, machine)
   const isReadable = dependentUnit === undefined || isVisibleToServices(file, machine)
   if (isReadable && machine.realPath(PROGRAM_PATH) === file) return { steps, notes: [] }
@@ -102,7 +101,7 @@ export function planSharedUpgrade(names: ServiceNames, machine: Machine): Step[]
   )
   const followsNode = sharedNode === oldNode && sharedNode !== newNode
   return [
-    ...(followsNode ? planReplace(SHARED_NODE, join(programDir, 'node'), planHardLink) : []),
+    ...(followsNode ? [planSharedNode(programDir)] : []),
     ...planReplace(path, join(programDir, 'piko'), planCopy),
   ]
 }
@@ -138,8 +137,9 @@ function planCopy(source: string, path: string): Step[] {
   ]
 }
 
-function planHardLink(source: string, path: string): Step[] {
-  return [commandStep('ln', '-fP', source, path)]
+/** Unlike `mv`, `ln -f` succeeds if both names are already links to the same file. */
+function planSharedNode(programDir: string): Step {
+  return commandStep('ln', '-f', join(programDir, 'node'), SHARED_NODE)
 }
 
 function planSymlink(source: string, path: string): Step[] {

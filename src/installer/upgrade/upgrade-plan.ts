@@ -63,7 +63,7 @@ function planProgram(
   { active, next, isBundle }: UpgradeTarget,
 ): Step[] {
   const link = (directory: string, name: string): Step =>
-    commandStep('ln', '-P', join(directory, name), next.programDir)
+    commandStep('ln', join(directory, name), next.programDir)
   if ('directory' in source)
     return ['piko', ...(isBundle ? ['node'] : [])].map((name) => link(source.directory, name))
   const program = join(next.programDir, 'piko')
