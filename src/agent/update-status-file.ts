@@ -2,7 +2,11 @@ import { readFileSync, statSync } from 'node:fs'
 import { FileWatch } from '#io/config/reload/file-watch.ts'
 import type { Logger } from '#io/log/logger.ts'
 import { sanitizeUpdateStatus } from '#core/protocol/update-status.ts'
-import { UPDATE_STATUS_VARIABLE, type UpdateStatus } from '#core/protocol/updates.ts'
+import {
+  getFallbackStatusPath,
+  UPDATE_STATUS_VARIABLE,
+  type UpdateStatus,
+} from '#core/protocol/updates.ts'
 import type { UpdateStatusSource } from '#sdk/tunnels/update-status-sender.ts'
 import { describeError } from '#std/errors.ts'
 import { tryParseJson } from '#std/shape.ts'
@@ -26,7 +30,7 @@ export class UpdateStatusFile implements UpdateStatusSource {
   private constructor(path: string, logger: Logger) {
     this.path = path
     this.logger = logger
-    this.fileWatch.watch([path])
+    this.fileWatch.watch([path, getFallbackStatusPath(path)])
     this.reload()
   }
 
@@ -42,7 +46,7 @@ export class UpdateStatusFile implements UpdateStatusSource {
   private reload(): void {
     const { path } = this
     try {
-      this.report = encodeReport(readStatus(path))
+      this.report = encodeReport(readStatus(getFallbackStatusPath(path)) ?? readStatus(path))
     } catch (error) {
       this.logger.warn('failed to read the update status', { path, reason: describeError(error) })
     }

@@ -3,6 +3,7 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import {
   cpSync,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readFileSync,
@@ -77,6 +78,10 @@ export class Host {
   /** Reads a file as the running machine sees it, including its mounts. */
   read(path: string): string {
     return readFileSync(join('/proc', this.systemdPid, 'root', path), 'utf8')
+  }
+
+  has(path: string): boolean {
+    return existsSync(join('/proc', this.systemdPid, 'root', path))
   }
 
   copy(from: string, path: string): void {

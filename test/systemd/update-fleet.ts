@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
 import { join } from 'node:path'
+import { getFallbackStatusPath } from '#core/protocol/updates.ts'
 import { VERSION } from '#std/version.ts'
 import { relabelBundle } from '../support/piko/releases.ts'
 import { startShared } from '../support/runner/clean-up.ts'
@@ -138,7 +139,9 @@ export class Device extends Host {
   }
 
   readStatus() {
-    return JSON.parse(this.read('/var/lib/piko-update-app/status.json'))
+    const path = '/var/lib/piko-update-app/status.json'
+    const fallback = getFallbackStatusPath(path)
+    return JSON.parse(this.read(this.has(fallback) ? fallback : path))
   }
 
   /** Waits until the committed program runs with this status, and returns its version. */

@@ -126,6 +126,7 @@ describe.concurrent('agent updates', () => {
   test.each([
     ['not-connected', NEVER_CONNECT],
     ['crashed', CRASH],
+    ['incompatible', inService(`process.argv.push('--removed-flag')`)],
     ['self-check', `if (process.argv[2] === 'upgrade') process.exit(0)`],
   ])('a build that fails with %s is reported, and skipped until a retry', async (reason, fault) => {
     const device = await fleet.addDevice(reason)
@@ -133,6 +134,8 @@ describe.concurrent('agent updates', () => {
     await fleet.admin(`piko rollout set ${reason} --percent 100`)
     device.setFault(fault)
     await device.expectUpdate(VERSION, reason)
+    if (reason === 'incompatible')
+      expect(device.readStatus().failure.message).toMatch(/: unknown flag --removed-flag$/)
     await eventually(async () =>
       expect(await fleet.admin(`piko rollout get ${reason}`)).toContain(`${reason}: the new`),
     )
@@ -283,6 +286,22 @@ describe.concurrent('agent updates', () => {
     await device.expectUpdate(NEW_VERSION)
   })
 
+  test('a read-only disk is reported', async () => {
+    const device = await fleet.addDevice('read-only')
+    await device.must(
+      `mkdir /var/lib/piko-update-app; mount -t tmpfs tmpfs /var/lib/piko-update-app`,
+    )
+    await device.install('--update-key update.pub --update-group read-only')
+    await fleet.admin('piko rollout set read-only --percent 100')
+    await device.must('mount -o remount,ro /var/lib/piko-update-app')
+    await device.update()
+    await eventually(async () =>
+      expect(await fleet.admin('piko rollout get read-only')).toContain('read-only file system'),
+    )
+    await device.must('mount -o remount,rw /var/lib/piko-update-app')
+    await device.expectUpdate(NEW_VERSION)
+  })
+
   test('three devices go through canary, pause and 100 %', async () => {
     const [canary, ...others] = await Promise.all(
       ['canary', 'main', 'main'].map(async (group, index) => {
@@ -405,7 +424,7 @@ describe.concurrent('agent updates', () => {
       }
       device.setFault(`if (process.argv[3] === '--pinned-node') {
       fs.writeSync(1, '${JSON.stringify(pin)}'); process.exit(0) }`)
-      const log = await device.expectUpdate(NEW_VERSION)
+      const log = await device.expectUpdate(NEW_VERSION, isIntact ? undefined : 'checksum')
       expect(log).toMatch(isIntact ? /cjs.\nRestarting/ : /not upgraded.*checksum/)
       await device.must(`for node in /usr/local/lib/piko/{,*.b/}node; do
       cmp $node ${isIntact ? 'package/bin/node' : '/opt/node'}; done`)

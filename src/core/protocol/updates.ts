@@ -12,6 +12,11 @@ export const UPDATE_OFFER_BYTES_MAX = 65_536
 /** Tells an installed agent the path of the file with its UpdateStatus. */
 export const UPDATE_STATUS_VARIABLE = 'PIKO_UPDATE_STATUS_FILE'
 
+/** Returns the file in /run that replaces a status file while its disk is full or read-only. */
+export function getFallbackStatusPath(path: string): string {
+  return path.replace(/^\/var\/lib\//, '/run/')
+}
+
 export const DEFAULT_UPDATE_GROUP = 'default'
 export const UPDATE_GROUP_PATTERN = /^[a-z\d][a-z\d_.-]{0,62}$/
 
@@ -60,6 +65,7 @@ export interface UpdateStatus {
   readonly bucket: number
   /** The fingerprints of the pinned keys. */
   readonly keys: readonly string[]
+  /** If it names the version in `build`, the update left the previous Node.js in place. */
   readonly failure?: UpdateFailure | undefined
   /** The committed program. During a trial, the agent that reports it runs another version. */
   readonly build?: Build | undefined

@@ -4,13 +4,13 @@ import { writeFileSync } from 'node:fs'
 import type { CommandContext } from '#io/command/command.ts'
 import { ExitCode } from '#io/command/exit-code.ts'
 import { getOwnCommand } from '#io/command/own-command.ts'
+import { LOCK_PATH, WAITING_NOTE } from './installer-lock.ts'
 
 /**
  * Marks the detached process, and carries its arguments as JSON. On a command line, other users
  * could read secrets in them, and systemd-run might expand `$`.
  */
 export const ARGUMENTS_VARIABLE = 'PIKO_DETACHED_ARGUMENTS'
-export const LOCK_PATH = '/run/piko-install.lock'
 export const JOURNAL_TAG = 'piko-install'
 
 /** Returns the `argv` of `runDetached` in the detached process, and undefined in any other. */
@@ -30,8 +30,7 @@ export async function runDetached(
   context: CommandContext,
 ): Promise<number> {
   writeFileSync(LOCK_PATH, '', { mode: 0o600 })
-  if (spawnSync('flock', ['--nonblock', LOCK_PATH, 'true']).status === 1)
-    context.warn('Waiting for another piko install, upgrade or uninstall to finish.\n')
+  if (spawnSync('flock', ['-n', LOCK_PATH, 'true']).status === 1) context.warn(WAITING_NOTE)
   const command = ['flock', LOCK_PATH, ...getOwnCommand(), ...words]
   const child = spawn('systemd-run', ['--scope', '--quiet', '--collect', ...command], {
     detached: true,

@@ -45,6 +45,8 @@ export interface TrialResult {
   readonly outcome: StartOutcome
   /** How the previous installation started, after a rollback. */
   readonly restoredOutcome?: StartOutcome
+  /** The end of the unit's log, unless the new installation became ready. */
+  readonly log?: string | undefined
   /** Set if one of the installer's own steps failed. */
   readonly error?: unknown
 }
@@ -86,11 +88,12 @@ async function startAndCommit(
   let outcome = await service.restart({ ...restart, settleMs })
   const isRunning = outcome === 'ready' || outcome === 'waiting'
   if (isRunning && program === 'agent' && (await isHung(unit))) outcome = 'failed'
-  if (outcome !== 'ready') context.warn(`${readUnitLog(unit, startMs)}\n\n`)
+  const log = outcome === 'ready' ? undefined : readUnitLog(unit, startMs)
+  if (log !== undefined) context.warn(`${log}\n\n`)
   const canUndo = (plan.rollback ?? plan.discard) !== undefined
   const isCommitted = outcome === 'ready' || outcome === 'waiting' || !canUndo
   if (isCommitted) applySteps(plan.commit)
-  return { isCommitted, outcome }
+  return { isCommitted, outcome, log }
 }
 
 async function undo(

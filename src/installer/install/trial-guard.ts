@@ -1,7 +1,7 @@
 import { existsSync, rmSync } from 'node:fs'
 import { getSlots, isInstalledAgent } from './installation.ts'
 import { commandStep, fileStep, LOCAL_MACHINE as machine } from './machine.ts'
-import { LOCK_PATH } from './run-detached.ts'
+import { LOCK_PATH } from './installer-lock.ts'
 import type { ServiceNames } from './service-names.ts'
 import { applySteps, waitForTunnels, YIELD_TO_STOP_FLAG } from './systemd.ts'
 import { ROOT_PATH, TRIAL_UNIT_DIR, UNIT_DIR } from './unit-file.ts'
@@ -22,7 +22,7 @@ export function startTrialGuard(
   const { unit } = names
   const { programDir, privateDir } = getSlots(names, machine).next
   const path = getScriptPath(unit)
-  const restart = `timeout 5m systemctl restart ${unit}`
+  const restart = `timeout 300 systemctl restart ${unit}`
   // Some versions of try-restart skip a unit that hangs while it starts.
   const isDown = `systemctl is-active ${unit} | grep -qxE 'inactive|failed'`
   const script = `rm -f ${TRIAL_UNIT_DIR}/${unit}

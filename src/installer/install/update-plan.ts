@@ -40,9 +40,11 @@ export function planUpdateTimer(
   if (names.program !== 'agent') return []
   const { timer, service } = getUpdateUnits(names)
   const hasTimer = machine.stat(join(UNIT_DIR, timer)) !== undefined
-  const { directory } = getUpdatePaths(names)
+  const { directory, fallback } = getUpdatePaths(names)
   if (settings === undefined) {
-    const removeState = machine.stat(directory) ? [commandStep('rm', '-rf', directory)] : []
+    const removeState = machine.stat(directory)
+      ? [commandStep('rm', '-rf', directory, fallback)]
+      : []
     if (!hasTimer) return removeState
     return [
       ...planEndProbation(names, machine),

@@ -1,19 +1,16 @@
-import { hash, randomBytes } from 'node:crypto'
-import { rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { hash } from 'node:crypto'
+import { rmSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { parseUpdateFailure } from '#core/protocol/update-status.ts'
-import { BUCKET_COUNT, type UpdateStatus } from '#core/protocol/updates.ts'
+import { BUCKET_COUNT, getFallbackStatusPath, type UpdateStatus } from '#core/protocol/updates.ts'
 import { shapeValidator, tryParseJson } from '#std/shape.ts'
 import { isNewerVersion } from '#io/release/version-order.ts'
 import { getSlots } from './installation.ts'
-import { fileStep, LOCAL_MACHINE, type Machine } from './machine.ts'
+import { commandStep, fileStep, LOCAL_MACHINE, type Machine } from './machine.ts'
 import { hashProgram, readPreviousBuild, readProbation } from './previous-program.ts'
 import { getInstanceName, type ServiceNames } from './service-names.ts'
 import { applySteps } from './systemd.ts'
 import { listFingerprints, readUpdateSettings } from './update-settings.ts'
-
-/** The disk space that is set aside so that a full disk can still be reported. */
-const RESERVE_BYTES = 65_536
 
 /** What the updater remembers between runs. It shares a file with the agent's UpdateStatus. */
 export interface UpdateState extends Pick<
@@ -32,12 +29,13 @@ export interface UpdateState extends Pick<
 
 export function getUpdatePaths(
   names: ServiceNames,
-): Readonly<Record<'directory' | 'status' | 'reserve' | 'downloads', string>> {
+): Readonly<Record<'directory' | 'status' | 'fallback' | 'downloads', string>> {
   const directory = `/var/lib/piko-update-${getInstanceName(names)}`
+  const status = join(directory, 'status.json')
   return {
     directory,
-    status: join(directory, 'status.json'),
-    reserve: join(directory, 'reserve'),
+    status,
+    fallback: getFallbackStatusPath(status),
     downloads: join(directory, 'downloads'),
   }
 }
@@ -70,17 +68,19 @@ export function readUpdateState(
   installedVersion: string,
   machine: Machine,
 ): UpdateState {
-  const state = stateShape(tryParseJson(String(machine.read(getUpdatePaths(names).status))))
-  const ifNewer = <Entry extends { version: string }>(entry?: Entry): Entry | undefined =>
-    entry && isNewerVersion(entry.version, installedVersion) ? entry : undefined
-  const { deferred = installedVersion } = state ?? {}
+  const state = stateShape(tryParseJson(readStatusFile(names, machine)))
+  const isSameVersion = state?.build?.['version'] === installedVersion
+  // What was recorded about a version after its installation concerns its Node.js.
+  const applies = (version = ''): boolean =>
+    version === installedVersion ? isSameVersion : isNewerVersion(version, installedVersion)
+  const [failure, tries] = [parseUpdateFailure(state?.failure), triesShape(state?.tries)]
   return {
-    failure: ifNewer(parseUpdateFailure(state?.failure)),
-    deferred: ifNewer({ version: deferred })?.version,
-    tries: ifNewer(triesShape(state?.tries)),
+    failure: applies(failure?.version) ? failure : undefined,
+    deferred: applies(state?.deferred) ? state?.deferred : undefined,
+    tries: applies(tries?.version) ? tries : undefined,
     check_error: state?.check_error,
     failed_checks: state?.failed_checks,
-    ...(state?.build?.['version'] === installedVersion && {
+    ...(isSameVersion && {
       rollback_error: state.rollback_error,
       rollback_tries: rollbackTriesShape(state.rollback_tries),
     }),
@@ -106,15 +106,18 @@ export function saveUpdateState(names: ServiceNames, changes: UpdateState = {}):
   writeStatusFile(names, `${JSON.stringify(status)}\n`)
 }
 
-/** Writes the file if it changes, using the reserved space. */
+function readStatusFile(names: ServiceNames, machine: Machine): string {
+  const { status, fallback } = getUpdatePaths(names)
+  return String(machine.read(fallback) ?? machine.read(status))
+}
+
 function writeStatusFile(names: ServiceNames, text: string): void {
-  const { status, reserve } = getUpdatePaths(names)
-  if (String(LOCAL_MACHINE.read(status)) === text) return
-  rmSync(reserve, { force: true })
-  applySteps([fileStep(status, text)])
+  const { status, fallback } = getUpdatePaths(names)
   try {
-    writeFileSync(reserve, randomBytes(RESERVE_BYTES))
+    if (String(LOCAL_MACHINE.read(status)) !== text) applySteps([fileStep(status, text)])
+    rmSync(fallback, { force: true })
   } catch {
-    // The disk is full. The next write tries again.
+    // The disk is full or read-only, and the server must still learn why updates fail.
+    applySteps([commandStep('mkdir', '-p', dirname(fallback)), fileStep(fallback, text)])
   }
 }

@@ -2,13 +2,14 @@ import { createHash } from 'node:crypto'
 import {
   appendFileSync,
   createReadStream,
+  existsSync,
   mkdirSync,
   readdirSync,
   rmSync,
   statSync,
   truncateSync,
 } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { retryAfterMs } from '#io/net/outbound/http-request.ts'
 import { REQUEST_TIMEOUT_MS, type UpdateClient } from './update-client.ts'
@@ -42,7 +43,9 @@ interface Download {
 export async function downloadFile(download: Download): Promise<string> {
   const { file, directory } = download
   const path = join(directory, file.digest)
-  mkdirSync(directory, { recursive: true, mode: 0o700 })
+  // A recursive mkdirSync would report a read-only disk as ENOENT.
+  for (const level of [dirname(directory), directory])
+    if (!existsSync(level)) mkdirSync(level, 0o700)
   for (const name of readdirSync(directory)) if (name !== file.digest) rmSync(join(directory, name))
   appendFileSync(path, '')
   if (await isIntact(path, file)) return path

@@ -1,25 +1,25 @@
 import { spawnSync } from 'node:child_process'
-import { rmSync, statSync } from 'node:fs'
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { DOWNLOAD_PATH } from '#io/net/http/port-routes.ts'
+import type { UpdateOffer } from '#core/protocol/updates.ts'
 import type { CommandContext } from '#io/command/command.ts'
+import { ExitCode } from '#io/command/exit-code.ts'
 import { isNewerVersion } from '#io/release/version-order.ts'
 import { readVersion } from '../install/describe-upgrade.ts'
-import { LOCAL_MACHINE as machine } from '../install/machine.ts'
-import { hashProgram, planKeepProgram } from '../install/previous-program.ts'
+import { commandStep, LOCAL_MACHINE as machine } from '../install/machine.ts'
+import { getPreviousPaths, hashProgram, planKeepProgram } from '../install/previous-program.ts'
 import { getProbationPaths, planWatchCrashes } from '../install/probation-plan.ts'
 import { runTrial, type TrialResult } from '../install/run-trial.ts'
 import { getInstanceName } from '../install/service-names.ts'
 import { applySteps, RECONNECT_TIMEOUT_MS } from '../install/systemd.ts'
 import { ROOT_PATH } from '../install/unit-file.ts'
 import { isRefusedBuild } from '../install/update-settings.ts'
-import { getUpdatePaths } from '../install/update-state.ts'
 import type { Endpoints } from '#io/systemd/service-status.ts'
 import { checkSpace } from './check-space.ts'
-import { downloadFile } from './download-file.ts'
+import type { DownloadedRelease } from './download-release.ts'
 import { checkNotTakenBack, type Release, selectRelease } from './select-release.ts'
-import { describeFailure, UpgradeError } from './upgrade-error.ts'
-import { upgradeNode } from './upgrade-node.ts'
+import { UpgradeError } from './upgrade-error.ts'
+import { replaceNode } from './upgrade-node.ts'
 import { planUpgrade, type UpgradePlan } from './upgrade-plan.ts'
 import type { UpgradeTarget } from './upgrade-target.ts'
 
@@ -28,23 +28,16 @@ const SELF_CHECK_TRIES = 3
 /** The updaters of this version and earlier ones would not refuse the build that they replaced. */
 const LAST_VERSION_WITHOUT_ROLLBACK = '0.6.0'
 
-/** Downloads a release into the unused slot, and tests it. Does not affect the running agent. */
+/**
+ * Puts a release in the unused slot, and tests it. Does not affect the running agent. With a
+ * `nodeError`, the slot has the previous Node.js.
+ */
 export async function stageRelease(
   target: UpgradeTarget,
-  release: Release,
-  context: CommandContext,
-): Promise<UpgradePlan> {
-  const { names, client, next } = target
-  const { file, version, settings } = release
-  const directory = join(getUpdatePaths(names).downloads, 'piko')
-  const partial = statSync(join(directory, file.sha256), { throwIfNoEntry: false })
-  checkSpace(target, Math.max(0, (file.size ?? 0) - (partial?.size ?? 0)))
-  const urlPath = `${DOWNLOAD_PATH}${file.name}?sha256=${file.sha256}`
-  const path = await downloadFile({
-    client,
-    file: { ...file, urlPath, digest: file.sha256 },
-    directory,
-  })
+  { file, version, settings }: Release,
+  { path, node }: DownloadedRelease,
+): Promise<{ readonly plan: UpgradePlan; readonly nodeError: UpgradeError | undefined }> {
+  const { next } = target
   const plan = planUpgrade(target, { source: { path, name: file.name }, settings }, machine)
   checkSpace(target)
   applySteps(plan.prepare)
@@ -58,12 +51,9 @@ export async function stageRelease(
     throw new UpgradeError('self-check', `${file.name} does not run on this machine`)
   if (reportedVersion !== version)
     throw new UpgradeError('self-check', `${file.name} reports the version ${reportedVersion}`)
-  // An unreachable registry must not hold back a fix. The next upgrade tries again.
-  await upgradeNode(target).catch((error: unknown) =>
-    context.warn(`note: Node.js was not upgraded: ${describeFailure(error).message}\n`),
-  )
+  const nodeError = node === undefined ? undefined : replaceNode(target, node)
   await checkUpdater(target)
-  return plan
+  return { plan, nodeError }
 }
 
 /**
@@ -99,12 +89,18 @@ async function checkUpdater(target: UpgradeTarget): Promise<void> {
 }
 
 /** Keeps the installed program in the staged slot, if the device may later return to it. */
-export function keepInstalledProgram(target: UpgradeTarget, attempt: number): void {
+export function keepInstalledProgram(target: UpgradeTarget, offer: UpdateOffer): void {
   const { names, version, settings, active, next } = target
+  if (offer.version === version) {
+    // Only Node.js changes, so a rollback must still reach the version before this one.
+    const { directory } = getPreviousPaths(active)
+    if (machine.stat(directory)) applySteps([commandStep('cp', '-al', directory, next.programDir)])
+    return
+  }
   if (settings === undefined || !isNewerVersion(version, LAST_VERSION_WITHOUT_ROLLBACK)) return
   const build = { version, sha256: hashProgram(join(active.programDir, 'piko')) }
   if (isRefusedBuild(settings, build.sha256)) return
-  const probation = { started_at_ms: Date.now(), attempt }
+  const probation = { started_at_ms: Date.now(), attempt: offer.attempt }
   applySteps([
     ...planKeepProgram({ from: active, to: next }, { build, probation }, machine),
     ...planWatchCrashes(names, machine),
@@ -132,14 +128,20 @@ export async function activateRelease(
 }
 
 /** Blames the new version only if the previous one did better after the rollback. */
-export function explainRollback({ outcome, restoredOutcome, error }: TrialResult): UpgradeError {
+export function explainRollback(result: TrialResult): UpgradeError {
+  const { outcome, restoredOutcome, error, log = '' } = result
   if (outcome === 'stopped' || restoredOutcome === 'stopped')
     return new UpgradeError('interrupted', 'someone stopped the service')
   if (error !== undefined) return new UpgradeError('install', 'a step failed', { cause: error })
   if (outcome === 'failed') {
-    return restoredOutcome === 'failed'
-      ? new UpgradeError('inconclusive', 'neither the new nor the previous version starts')
-      : new UpgradeError('crashed', 'the new version exited, hung or did not start')
+    const cause = findUsageError(log)
+    if (restoredOutcome === 'failed') {
+      const message = 'neither the new nor the previous version starts'
+      return new UpgradeError('inconclusive', message, { cause })
+    }
+    return cause === undefined
+      ? new UpgradeError('crashed', 'the new version exited, hung or did not start')
+      : new UpgradeError('incompatible', 'the new version rejects the settings', { cause })
   }
   if (restoredOutcome !== 'ready' && restoredOutcome !== 'waiting')
     return new UpgradeError('inconclusive', 'neither the new nor the previous version connects')
@@ -148,4 +150,13 @@ export function explainRollback({ outcome, restoredOutcome, error }: TrialResult
       ? 'was refused by the server'
       : `did not connect within ${RECONNECT_TIMEOUT_MS / 1_000}s`
   return new UpgradeError('not-connected', `the new version ${failure}`)
+}
+
+/** Returns the program's first line from the last start in a unit's log that had a usage error. */
+function findUsageError(log: string): string | undefined {
+  return log
+    .split(/^Starting .*/m)
+    .findLast((start) => start.includes(`code=exited, status=${ExitCode.usage}/`))
+    ?.split('\n')
+    .find((line) => /^[^\s{]/.test(line) && !/piko-agent@\S+\.service|Piko agent/.test(line))
 }

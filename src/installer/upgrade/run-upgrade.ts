@@ -1,9 +1,11 @@
-import { rmSync } from 'node:fs'
+import { rmSync, statSync } from 'node:fs'
+import { join } from 'node:path'
 import type { UpdateOffer } from '#core/protocol/updates.ts'
 import { describeError } from '#std/errors.ts'
 import { escapeControls } from '#std/terminal-text.ts'
 import type { CommandContext } from '#io/command/command.ts'
 import { ExitCode } from '#io/command/exit-code.ts'
+import { lockUpgrades, withoutInstallerLock } from '../install/installer-lock.ts'
 import { commandStep, LOCAL_MACHINE as machine } from '../install/machine.ts'
 import { getPreviousPaths } from '../install/previous-program.ts'
 import { planProbation } from '../install/probation-plan.ts'
@@ -12,6 +14,7 @@ import { STATUS_TEXTS } from '../install/run-trial.ts'
 import type { ServiceNames } from '../install/service-names.ts'
 import { applySteps, getUnitState, isStopped, waitForTunnels } from '../install/systemd.ts'
 import { recoverTrial } from '../install/trial-guard.ts'
+import { UNIT_DIR } from '../install/unit-file.ts'
 import {
   getUpdatePaths,
   readBucket,
@@ -23,6 +26,7 @@ import { UsageError } from '#io/command/usage.ts'
 import { applyRollbacks } from './apply-rollbacks.ts'
 import { checkRestart } from './check-restart.ts'
 import { cleanUp } from './clean-up.ts'
+import { downloadRelease } from './download-release.ts'
 import { activateRelease, keepInstalledProgram, stageRelease } from './install-release.ts'
 import { countTries, type Decision, decideUpgrade, selectRelease } from './select-release.ts'
 import {
@@ -44,12 +48,31 @@ const DECISION_TEXTS = {
   stopped: 'is not installed while the service is stopped',
 } as const satisfies Record<Decision | 'stopped', string>
 
+type Mode = Readonly<Record<'isCheck' | 'isAutomatic', boolean>>
+
+/** Another command replaced or removed the installation that an upgrade had read. */
+class InstallationChanged extends Error {}
+
 /** Runs `piko upgrade`. Unless it only checks, the caller holds the installer's lock. */
 export async function runUpgrade(
   names: ServiceNames,
-  { isCheck, isAutomatic }: Readonly<Record<'isCheck' | 'isAutomatic', boolean>>,
+  mode: Mode,
   context: CommandContext,
 ): Promise<number> {
+  if (!mode.isCheck) await lockUpgrades((text) => context.warn(text))
+  for (;;) {
+    const code = await tryUpgrade(names, mode, context)
+    if (code !== undefined) return code
+    context.print(`${names.unit} has changed, so the upgrade starts again.\n`)
+  }
+}
+
+/** Returns the exit code, or undefined if the installation changed in the meantime. */
+async function tryUpgrade(
+  names: ServiceNames,
+  { isCheck, isAutomatic }: Mode,
+  context: CommandContext,
+): Promise<number | undefined> {
   if (!isCheck) await recoverTrial(names.unit)
   const target = isCheck
     ? loadUpgradeTarget(names)
@@ -63,6 +86,7 @@ export async function runUpgrade(
   try {
     return await (isCheck ? upgrade.check() : upgrade.run())
   } catch (error) {
+    if (error instanceof InstallationChanged) return undefined
     output.warn(`piko: ${escapeControls(describeError(error))}\n`)
     return ExitCode.failure
   }
@@ -76,6 +100,7 @@ async function recordCheck<Result>(
   try {
     return await step()
   } catch (error) {
+    if (error instanceof InstallationChanged) throw error
     const { failed_checks: count = 0 } = readUpdateState(names, '0.0.0', machine)
     const { message } = describeFailure(error)
     saveUpdateState(names, { check_error: message, failed_checks: count + 1 })
@@ -114,10 +139,12 @@ class Upgrade {
   async run(): Promise<number> {
     const { names, version } = this.target
     const { isAutomatic, context } = this
-    cleanUp(names, { version }, context)
-    applySteps([commandStep('mkdir', '-p', getUpdatePaths(names).directory)])
-    applySteps(planProbation(names, Date.now(), machine))
-    const { offer, decision, summary } = await recordCheck(names, async () => this.fetchDecision())
+    const { offer, decision, summary } = await recordCheck(names, async () => {
+      cleanUp(names, { version }, context)
+      applySteps([commandStep('mkdir', '-p', getUpdatePaths(names).directory)])
+      applySteps(planProbation(names, Date.now(), machine))
+      return this.unlocked(async () => this.fetchDecision())
+    })
     saveUpdateState(names, { check_error: undefined, failed_checks: undefined })
     const { target, outcome } = await applyRollbacks(this.target, { offer, isAutomatic }, context)
     if (outcome === 'returned') return ExitCode.ok
@@ -131,12 +158,26 @@ class Upgrade {
       return isFailure ? ExitCode.failure : ExitCode.ok
     }
     const installedVersion = await this.install(offer).catch((error: unknown) => {
-      this.recordFailure(offer, error)
+      if (!(error instanceof InstallationChanged)) this.recordFailure(offer, error)
       throw error
     })
     applySteps(planProbation(names, Date.now(), machine))
     cleanUp(names, { version: installedVersion }, context)
     return ExitCode.ok
+  }
+
+  /** Waits for the network without the installer's lock, which a change of access needs. */
+  private async unlocked<Result>(action: () => Promise<Result>): Promise<Result> {
+    const { unit } = this.target.names
+    // Every commit rewrites the unit. A reload changes only listeners, which are read later.
+    const getCommitTime = (): number | undefined =>
+      statSync(join(UNIT_DIR, unit), { throwIfNoEntry: false })?.mtimeMs
+    const commitTime = getCommitTime()
+    const [result] = await Promise.allSettled([withoutInstallerLock(action)])
+    await recoverTrial(unit)
+    if (getCommitTime() !== commitTime) throw new InstallationChanged()
+    if (result.status === 'rejected') throw result.reason
+    return result.value
   }
 
   private async fetchDecision() {
@@ -158,7 +199,7 @@ class Upgrade {
   private async install(offer: UpdateOffer): Promise<string> {
     const { target, context } = this
     const { version, attempt } = offer
-    const release = await selectRelease(offer, target)
+    const release = await this.unlocked(async () => selectRelease(offer, target))
     if (target.settings === undefined)
       context.warn(`note: no key is pinned, so this upgrade trusts ${target.client.origin}\n`)
     if (!this.isAutomatic)
@@ -166,7 +207,12 @@ class Upgrade {
         `This continues if you are disconnected. Result: journalctl -t ${JOURNAL_TAG}\n`,
       )
     context.print(`Downloading ${release.file.name}.\n`)
-    const plan = await stageRelease(target, release, context)
+    const download = await this.unlocked(async () => downloadRelease(target, release))
+    const { plan, nodeError } = await stageRelease(target, release, download)
+    const isNodeRetry = version === target.version
+    // An unreachable registry must not hold back a fix. Later checks retry Node.js alone.
+    if (nodeError && isNodeRetry) throw nodeError
+    if (nodeError) context.warn(`note: ${describeFailure(nodeError).message}\n`)
     const { unit } = target.names
     const invocationId = getUnitState(unit)['InvocationID']
     const optionalEndpoints = await waitForTunnels(unit)
@@ -186,11 +232,11 @@ class Upgrade {
       context.print('The agent has no tunnel, so the update waits until the next check.\n')
       return target.version
     }
-    keepInstalledProgram(target, attempt)
+    keepInstalledProgram(target, offer)
     // The try is counted in advance, in case the new version takes the machine down.
     const count = countTries(offer, this.state) + TRIES_BY_REASON.interrupted
     saveUpdateState(target.names, {
-      failure: undefined,
+      failure: isNodeRetry ? this.state.failure : undefined,
       deferred: undefined,
       tries: { version, attempt, count },
     })
@@ -198,7 +244,10 @@ class Upgrade {
     this.hasRestarted = true
     const { outcome } = await activateRelease(target, { plan, optionalEndpoints }, context)
     this.removeDownloads()
-    saveUpdateState(target.names)
+    saveUpdateState(target.names, {
+      failure: nodeError && { version, attempt, ...describeFailure(nodeError) },
+      tries: undefined,
+    })
     context.print(`Upgraded to ${version}. The agent ${STATUS_TEXTS[outcome]}.\n`)
     return version
   }
@@ -207,15 +256,18 @@ class Upgrade {
     const { version, attempt } = offer
     const reason = classifyFailure(error)
     const count = countTries(offer, this.state) + countUsedTries(reason, this.hasRestarted)
-    if (count >= TRIES_MAX || reason === 'disk-full') this.removeDownloads()
-    // The previous program must not take the space that a fix needs.
-    if (reason === 'disk-full')
-      rmSync(getPreviousPaths(this.target.active).directory, { recursive: true, force: true })
-    applySteps(planSlotCleanup(this.target.names, machine))
-    saveUpdateState(this.target.names, {
-      failure: { version, attempt, ...describeFailure(error) },
-      tries: { version, attempt, count },
-    })
+    try {
+      if (count >= TRIES_MAX || reason === 'disk-full') this.removeDownloads()
+      // The previous program must not take the space that a fix needs.
+      if (reason === 'disk-full' && version !== this.target.version)
+        rmSync(getPreviousPaths(this.target.active).directory, { recursive: true, force: true })
+      applySteps(planSlotCleanup(this.target.names, machine))
+    } finally {
+      saveUpdateState(this.target.names, {
+        failure: { version, attempt, ...describeFailure(error) },
+        tries: { version, attempt, count },
+      })
+    }
   }
 
   /** Explains an offer that used its last try without a result. */

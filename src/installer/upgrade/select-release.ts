@@ -30,8 +30,10 @@ interface Device {
 }
 
 export function decideUpgrade(offer: UpdateOffer, { version, bucket, state }: Device): Decision {
-  if (offer.version === version) return 'current'
-  if (!isNewerVersion(offer.version, version)) return 'older'
+  if (offer.version === version) {
+    // A failure of the installed version means that its Node.js is still missing.
+    if (state.failure?.version !== version) return 'current'
+  } else if (!isNewerVersion(offer.version, version)) return 'older'
   if (bucket === undefined) return 'upgrade'
   if (!isSelected(bucket, offer.percent)) return 'unselected'
   return countTries(offer, state) < TRIES_MAX ? 'upgrade' : 'failed'

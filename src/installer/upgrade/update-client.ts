@@ -18,6 +18,8 @@ import { UpgradeError } from './upgrade-error.ts'
 /** Limits a whole request for a document, and each silence during a download. */
 export const REQUEST_TIMEOUT_MS = 60_000
 
+const REGISTRY_REDIRECTS_MAX = 5
+
 const SETUP_HINT = '; updates need downloads.enabled, and HTTPS to the host of upstream.public_url'
 const STATUS_HINTS: Readonly<Record<number, string>> = {
   403: SETUP_HINT,
@@ -25,7 +27,7 @@ const STATUS_HINTS: Readonly<Record<number, string>> = {
   410: "; the server's release was withdrawn or taken back",
 }
 
-/** Sends requests to an agent's server. It sends no token, and follows no redirects. */
+/** Sends requests to an agent's server or an npm registry. It sends no token. */
 export class UpdateClient {
   readonly origin: string
   /** Whether a response is known to come from the server. */
@@ -34,8 +36,9 @@ export class UpdateClient {
   private readonly rootCas: string | Buffer | undefined
   private readonly tls: ClientTls
   private readonly proxyUrl: URL | undefined
+  private readonly redirectsMax: number
 
-  constructor({ url, proxyUrl, tls }: AgentConnection) {
+  constructor({ url, proxyUrl, tls }: AgentConnection, redirectsMax = 0) {
     const httpUrl = buildHttpUrl(url, '/')
     this.origin = httpUrl.origin
     this.isAuthenticated = isSecureUrl(httpUrl) && tls.insecureSkipVerify !== true
@@ -43,12 +46,17 @@ export class UpdateClient {
     this.rootCas = tls.rootCas
     this.tls = new ClientTls(tls)
     this.proxyUrl = proxyUrl === '' ? undefined : parseProxyUrl(proxyUrl)
+    this.redirectsMax = redirectsMax
   }
 
-  /** Returns a client for an npm registry. It also trusts public CAs, and has no certificate. */
+  /**
+   * Returns a client for an npm registry. It also trusts public CAs, has no certificate, and
+   * follows redirects, because many registries keep their archives in an object store.
+   */
   withRegistry(url: string): UpdateClient {
     const rootCas = [...loadDefaultCas(), String(this.rootCas ?? '')].join('\n')
-    return new UpdateClient({ url, proxyUrl: this.proxyUrl?.href ?? '', tls: { rootCas } })
+    const proxyUrl = this.proxyUrl?.href ?? ''
+    return new UpdateClient({ url, proxyUrl, tls: { rootCas } }, REGISTRY_REDIRECTS_MAX)
   }
 
   async get(
@@ -57,9 +65,18 @@ export class UpdateClient {
     headers: OutgoingHttpHeaders = {},
   ): Promise<IncomingMessage> {
     const [path = '', query] = target.split('?')
-    const url = buildHttpUrl(this.url, path)
+    let url = buildHttpUrl(this.url, path)
     for (const [name, value] of new URLSearchParams(query)) url.searchParams.set(name, value)
-    return sendRequest({ url, tls: this.tls, proxyUrl: this.proxyUrl, headers, signal })
+    const { tls, proxyUrl } = this
+    for (let count = 0; ; count++) {
+      const response = await sendRequest({ url, tls, proxyUrl, headers, signal })
+      const { location } = response.headers
+      const isRedirect = String(response.statusCode).startsWith('3') && location !== undefined
+      if (!isRedirect || count === this.redirectsMax) return response
+      response.destroy()
+      url = new URL(location, url)
+      if (!/^https?:$/.test(url.protocol)) throw new Error(`a redirect to ${url.protocol}`)
+    }
   }
 
   async fetchText(target: string): Promise<string> {

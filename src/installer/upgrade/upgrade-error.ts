@@ -9,6 +9,7 @@ export const TRIES_MAX = 3
 /** How many tries a failure uses: all if the build is to blame, one if it may be, or none. */
 export const TRIES_BY_REASON = {
   crashed: TRIES_MAX,
+  incompatible: TRIES_MAX,
   'not-connected': TRIES_MAX,
   'self-check': TRIES_MAX,
   'taken-back': TRIES_MAX,

@@ -96,6 +96,26 @@ test.each([
   },
 )
 
+test.each([
+  ['2/INVALIDARGUMENT', 'waiting', 'incompatible', /rejects.*: unknown flag --old$/],
+  ['2/INVALIDARGUMENT', 'failed', 'inconclusive', /neither.*: unknown flag --old$/],
+  ['1/FAILURE', 'waiting', 'crashed', /did not start$/],
+])('an exit with %s, and a rollback that is %s, is %s', (status, restoredOutcome, reason, text) => {
+  const starting = 'Starting piko-agent@app.service - Piko agent app...'
+  const log = [
+    '{"level":"info","msg":"agent stopped"}',
+    starting,
+    `piko-agent@app.service: Main process exited, code=exited, status=${status}`,
+    'unknown flag --old',
+    'Failed to start piko-agent@app.service - Piko agent app.',
+    starting,
+  ].join('\n')
+  expect(describeFailure(explainRollback({ outcome: 'failed', restoredOutcome, log }))).toEqual({
+    reason,
+    message: expect.stringMatching(text),
+  })
+})
+
 test.each([[[]], [['a']], ['all']])('a pending configuration keeps %j disconnected', (ids) => {
   const status = formatStatus({ isReady: ids.length === 0, disconnectedEndpoints: ids }, true)
   expect([hasPendingConfig(status), parseDisconnected(status)]).toEqual([true, ids])
@@ -165,6 +185,19 @@ describe('downloads', () => {
     expect([await download(), await download()]).toEqual([BODY, BODY])
     expect(ranges).toEqual([undefined, ...Array(7).fill('bytes=4-')])
     expect(delays.at(-1)).toBeGreaterThan(60_000)
+  })
+
+  test("a registry's redirects are followed, but not forever", async () => {
+    const storage = await serve(cutOff, reply(206, '456789'))
+    const download = async (location) => {
+      const { client, directory } = await serve(reply(302, '', { location }))
+      const registry = client.withRegistry(client.origin)
+      return downloadFile({ client: registry, file, directory, wait: async () => {} })
+    }
+    expect(readFileSync(await download(storage.client.origin), 'utf8')).toBe(BODY)
+    expect(storage.ranges).toEqual([undefined, 'bytes=4-'])
+    for (const location of ['/', 'file:///etc/hostname'])
+      await expect(download(location)).rejects.toMatchObject({ code: 'download' })
   })
 
   test.each([200, 416])('a download starts again if a range gets %i', async (status) => {

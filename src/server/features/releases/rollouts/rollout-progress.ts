@@ -33,8 +33,10 @@ export function isCurrentFailure(failure: UpdateCohort['failed'], rollout: Rollo
   return failure?.version === rollout.version && failure.attempt === rollout.attempt
 }
 
-export function needsUpdate({ version }: { readonly version: string }, rollout: Rollout): boolean {
-  return version !== rollout.version && !isNewerVersion(version, rollout.version)
+/** Also true for devices that run the version, but failed to install the Node.js that it pins. */
+export function needsUpdate({ version, failed }: UpdateCohort, rollout: Rollout): boolean {
+  if (version === rollout.version) return failed?.version === version
+  return !isNewerVersion(version, rollout.version)
 }
 
 export function isAhead({ version }: UpdateCohort, rollout: Rollout): boolean {
