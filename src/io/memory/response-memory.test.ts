@@ -19,17 +19,24 @@ function createAgent({ canSetBuffers }) {
     memory.sockets = { openWithSmallBuffer: () => (state.smallCount += 1), enlarge() {} }
   const responses = new ResponseMemory(memory)
   const sockets = []
-  /** Sends requests, each on a new socket, until one has to wait. */
+  /** Sends requests to one service, each on a new socket, until one has to wait. */
   const fill = (isTls = false) => {
+    const service = { isTls, awaitedCount: 0 }
     const releases = []
-    for (let release; (release = responses.tryReserve(isTls)) !== undefined;) {
-      releases.push(release)
+    while (responses.mayStart(service)) {
+      const isSmall = responses.needsSmallBuffer
+      releases.push(responses.reserve(service, isSmall))
       sockets.push(new Socket())
-      responses.prepareSocket(sockets.at(-1), 4)
+      responses.prepareSocket(sockets.at(-1), 4, isSmall)
     }
     return releases
   }
-  return { state, memory, responses, sockets, fill }
+  const enqueue = (client, onStart) =>
+    responses.enqueue(client, () => {
+      responses.reserve({ isTls: false, awaitedCount: 0 }, false)
+      onStart()
+    })
+  return { state, memory, responses, sockets, fill, enqueue }
 }
 
 describe('ResponseMemory', () => {
@@ -37,59 +44,70 @@ describe('ResponseMemory', () => {
   afterEach(() => void vi.useRealTimers())
 
   test.each([
-    { canSetBuffers: true, isTls: false, awaitedCount: 4_660 },
-    { canSetBuffers: true, isTls: true, awaitedCount: 777 },
-    { canSetBuffers: false, isTls: false, awaitedCount: 395 },
+    { canSetBuffers: true, isTls: false, awaitedCount: 4_788 },
+    { canSetBuffers: true, isTls: true, awaitedCount: 905 },
+    { canSetBuffers: false, isTls: false, awaitedCount: 420 },
   ])('awaits as many responses as fit below the refuse mark: %o', (row) => {
     expect(createAgent(row).fill(row.isTls)).toHaveLength(row.awaitedCount)
   })
 
   test('a few requests start even in a full agent', () => {
     const agent = createAgent({ canSetBuffers: true })
-    agent.state.usedMib = 220
-    expect(agent.fill()).toHaveLength(256)
+    agent.state.usedMib = 240
+    expect(agent.fill()).toHaveLength(16)
+  })
+
+  test("one service's long polls leave room for a few requests to another", () => {
+    const { fill } = createAgent({ canSetBuffers: false })
+    fill()
+    expect(fill()).toHaveLength(4)
   })
 
   test('only the first sockets get ordinary buffers, until one of them closes', async () => {
     const { state, responses, sockets, fill } = createAgent({ canSetBuffers: true })
-    fill()
+    for (const release of fill()) release()
     expect(sockets.length - state.smallCount).toBe(128)
+    expect(responses.needsSmallBuffer).toBe(true)
     await once(sockets[0].destroy(), 'close')
-    state.smallCount = 0
-    for (const _ of ['ordinary', 'small']) responses.prepareSocket(new Socket(), 4)
-    expect(state.smallCount).toBe(1)
+    expect(responses.needsSmallBuffer).toBe(false)
   })
 
-  test('small buffers are enlarged only while all could fill up', () => {
-    const { responses, sockets, fill } = createAgent({ canSetBuffers: true })
+  test('small buffers are enlarged in steps, while the measured memory has room', () => {
+    const { state, memory, responses, sockets, fill } = createAgent({ canSetBuffers: true })
     const releases = fill()
-    expect(responses.tryEnlarge(sockets.at(-1))).toBe(false)
+    const enlargeAll = () => sockets.splice(-1_000).filter((each) => responses.tryEnlarge(each))
+    expect(enlargeAll()).toHaveLength(0)
     for (const release of releases) release()
-    expect(sockets.slice(128).filter((socket) => responses.tryEnlarge(socket))).toHaveLength(189)
+    expect(enlargeAll()).toHaveLength(317)
+    vi.advanceTimersByTime(SAMPLE_INTERVAL_MS.max)
+    expect(enlargeAll()).toHaveLength(317)
+    vi.advanceTimersByTime(SAMPLE_INTERVAL_MS.max)
+    state.usedMib = 180
+    memory.expireSample()
+    expect(enlargeAll()).toHaveLength(0)
   })
 
   test('waiting clients take turns, and a cancelled request never starts', () => {
-    const { responses, fill } = createAgent({ canSetBuffers: false })
+    const { fill, enqueue } = createAgent({ canSetBuffers: false })
     const releases = fill()
     const started = []
     const cancels = ['a1', 'a2', 'a3', 'b1', 'c1'].map((name) =>
-      responses.enqueue(name[0], false, () => started.push(name)),
+      enqueue(name[0], () => started.push(name)),
     )
     cancels[4]()
     for (const release of releases.splice(0, 3)) release()
-    expect(responses.tryReserve(false)).toBeUndefined()
     vi.advanceTimersByTime(SAMPLE_INTERVAL_MS.min)
     expect(started).toEqual(['a1', 'b1', 'a2'])
-    cancels[0]()
+    releases[0]()
     vi.advanceTimersByTime(SAMPLE_INTERVAL_MS.min)
     expect(started).toEqual(['a1', 'b1', 'a2', 'a3'])
   })
 
   test('a request keeps waiting while the answered responses fill the memory', () => {
-    const { state, responses, fill } = createAgent({ canSetBuffers: false })
+    const { state, fill, enqueue } = createAgent({ canSetBuffers: false })
     const start = vi.fn()
     const releases = fill()
-    responses.enqueue('a', false, start)
+    enqueue('a', start)
     for (const release of releases.splice(0, 300)) release()
     state.usedMib = 200
     vi.advanceTimersByTime(SAMPLE_INTERVAL_MS.min)

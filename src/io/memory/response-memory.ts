@@ -16,6 +16,15 @@ const RESPONSE_BYTES = { ordinary: 256 * 1024, small: 16 * 1024, smallWithTls: 9
 /** New sockets get small receive buffers once the ordinary ones could fill this much memory. */
 const ORDINARY_FRACTION = 1 / 8
 
+/** This many requests to each service may pass the queue, so that long polls block no other. */
+const PRIORITY_REQUESTS_MAX = 4
+
+export interface AwaitedService {
+  readonly isTls: boolean
+  /** The number of its requests that hold a reservation. */
+  awaitedCount: number
+}
+
 /**
  * Keeps room for the responses that an agent awaits over HTTP/1.1. A service may answer all its
  * requests at once, and the kernel then fills every receive buffer, whether the agent reads or not.
@@ -29,58 +38,63 @@ export class ResponseMemory {
   /** Each entry belongs to an admitted request, so the memory limit bounds this queue. */
   private readonly queue = new FairQueue<() => void>()
   private queueTimer: NodeJS.Timeout | undefined
-  private awaitedCount = 0
-  /** What the awaited responses would take if all had small receive buffers. */
-  private awaitedBytes = 0
+  private reservedBytes = 0
   private ordinarySocketCount = 0
 
   constructor(memory: ProcessMemory) {
     this.memory = memory
   }
 
-  /**
-   * Reserves room for one response. Returns a function that releases it, which must be called once,
-   * or undefined if the request has to wait.
-   */
-  tryReserve(isTls: boolean): (() => void) | undefined {
-    if (!this.fitsReserve && (this.queue.size > 0 || !this.hasRoom)) return undefined
-    return this.reserve(isTls)
+  /** Whether a request may be sent now. If not, it must wait in `enqueue`. */
+  mayStart(service: AwaitedService): boolean {
+    if (this.fitsReserve) return true
+    if (service.awaitedCount < PRIORITY_REQUESTS_MAX) return this.staysBelow('reset')
+    return this.queue.size === 0 && this.staysBelow('refuse')
   }
 
-  /** Like `tryReserve`, but calls `start` once there is room. Clients take turns. */
-  enqueue(client: string, isTls: boolean, start: () => void): () => void {
-    let release = (): void => this.queue.remove(ticket)
-    const ticket = this.queue.add(client, () => {
-      release = this.reserve(isTls)
-      start()
-    })
+  /** Calls `start` once there is room. Clients take turns. Returns a function that cancels this. */
+  enqueue(client: string, start: () => void): () => void {
+    const ticket = this.queue.add(client, start)
     this.queueTimer ??= setTimeout(this.serveQueue, SAMPLE_INTERVAL_MS.min)
-    return () => release()
+    return () => this.queue.remove(ticket)
   }
 
-  /** Chooses the receive buffer of a socket that is about to connect. */
-  readonly prepareSocket = (socket: Socket, family: number): void => {
-    if (this.fitsOrdinaryShare) this.countAsOrdinary(socket)
-    else this.memory.sockets?.openWithSmallBuffer(socket, family)
+  /** Reserves room for a response. Returns a function that releases it. Call that only once. */
+  reserve(service: AwaitedService, hasSmallBuffer: boolean): () => void {
+    const { ordinary, small, smallWithTls } = RESPONSE_BYTES
+    const smallBytes = service.isTls ? smallWithTls : small
+    const byteCount = hasSmallBuffer ? smallBytes : ordinary
+    service.awaitedCount += 1
+    this.reservedBytes += byteCount
+    return () => {
+      service.awaitedCount -= 1
+      this.reservedBytes -= byteCount
+    }
+  }
+
+  /** Whether the next socket must get a small receive buffer. */
+  get needsSmallBuffer(): boolean {
+    const { sockets, limitBytes } = this.memory
+    // Sockets are counted only from the next tick, but their requests' reservations at once.
+    const bytes = Math.max(this.ordinarySocketCount * RESPONSE_BYTES.ordinary, this.reservedBytes)
+    return sockets !== undefined && bytes >= limitBytes * ORDINARY_FRACTION
+  }
+
+  /** Sets up a socket that is about to connect. */
+  prepareSocket(socket: Socket, family: number, isSmall: boolean): void {
+    if (isSmall) this.memory.sockets?.openWithSmallBuffer(socket, family)
+    else this.countAsOrdinary(socket)
   }
 
   /** Enlarges a small receive buffer. Returns false if there is no room for that now. */
   tryEnlarge(socket: Socket): boolean {
-    const worstUsage = this.getUsage(this.ordinarySocketCount)
-    if (!this.fitsOrdinaryShare && worstUsage >= USAGE_MARKS.closeIdle) return false
+    if (this.needsSmallBuffer && !this.staysBelow('closeIdle')) return false
     this.memory.sockets?.enlarge(socket)
     this.countAsOrdinary(socket)
+    // The reservation lasts until a sample shows what the larger buffer holds.
+    const release = this.reserve({ isTls: false, awaitedCount: 0 }, false)
+    setTimeout(release, SAMPLE_INTERVAL_MS.max).unref()
     return true
-  }
-
-  private reserve(isTls: boolean): () => void {
-    const byteCount = isTls ? RESPONSE_BYTES.smallWithTls : RESPONSE_BYTES.small
-    this.awaitedCount += 1
-    this.awaitedBytes += byteCount
-    return () => {
-      this.awaitedCount -= 1
-      this.awaitedBytes -= byteCount
-    }
   }
 
   private countAsOrdinary(socket: Socket): void {
@@ -88,34 +102,22 @@ export class ResponseMemory {
     socket.once('close', () => (this.ordinarySocketCount -= 1))
   }
 
-  private get fitsOrdinaryShare(): boolean {
-    const ordinaryBytes = this.ordinarySocketCount * RESPONSE_BYTES.ordinary
-    return ordinaryBytes < this.memory.limitBytes * ORDINARY_FRACTION
-  }
-
   /** A few requests may start, whatever has filled the memory. */
   private get fitsReserve(): boolean {
-    const { sockets, limitBytes } = this.memory
-    const ordinaryBytes = sockets === undefined ? this.awaitedCount * RESPONSE_BYTES.ordinary : 0
-    return this.awaitedBytes + ordinaryBytes < limitBytes * RESERVED_FRACTION
+    return this.reservedBytes < this.memory.limitBytes * RESERVED_FRACTION
   }
 
-  private get hasRoom(): boolean {
-    const ordinaryCountMax = this.memory.sockets === undefined ? Infinity : this.ordinarySocketCount
-    return this.getUsage(Math.min(this.awaitedCount, ordinaryCountMax)) < USAGE_MARKS.refuse
-  }
-
-  /** The memory usage if all awaited responses arrived, and `ordinaryCount` sockets filled up. */
-  private getUsage(ordinaryCount: number): number {
-    const reservedBytes = this.awaitedBytes + ordinaryCount * RESPONSE_BYTES.ordinary
-    return this.memory.usage + reservedBytes / this.memory.limitBytes
+  /** Whether the memory would stay below a mark if all awaited responses arrived now. */
+  private staysBelow(mark: keyof typeof USAGE_MARKS): boolean {
+    const { usage, limitBytes } = this.memory
+    return usage + this.reservedBytes / limitBytes < USAGE_MARKS[mark]
   }
 
   /** Runs on a timer, because only a new sample shows what the answered requests have taken. */
   private readonly serveQueue = (): void => {
     this.memory.expireSample()
-    if (this.fitsReserve) this.queue.next()?.()
-    while (this.queue.size > 0 && this.hasRoom) this.queue.next()?.()
+    while (this.queue.size > 0 && this.staysBelow(this.fitsReserve ? 'reset' : 'refuse'))
+      this.queue.next()?.()
     this.queueTimer = this.queue.size > 0 ? this.queueTimer?.refresh() : undefined
   }
 }

@@ -2,7 +2,9 @@ import { closeSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { type Libc, SO_RCVBUF, SOL_SOCKET } from './libc.ts'
 
-// From Linux's tcp(7).
+// From Linux's socket(7) and tcp(7).
+/** Clearing it lets the kernel tune a buffer whose size was set. It exists since Linux 5.15. */
+const SO_BUF_LOCK = 72
 const IPPROTO_TCP = 6
 const TCP_WINDOW_CLAMP = 10
 const TCP_INFO = 11
@@ -18,8 +20,7 @@ export const SERVICE_UNSENT_BYTES_MAX = 128 * 1024
 /** The kernel caps this size at `rmem_max`, and then doubles it to allow for its own overhead. */
 const RECEIVE_BYTES = { min: 48 * 1024, max: 512 * 1024 }
 const SMALL_RECEIVE_BYTES = 4 * 1024
-/** A socket that connects with a small buffer negotiates no window scaling. */
-const UNSCALED_WINDOW_BYTES_MAX = 65_535
+const WINDOW_BYTES_MAX = 2 ** 30
 /** Up to this round-trip time, even the smallest receive buffer carries 500 Mbit/s. */
 const NEARBY_RTT_US_MAX = 1_000
 
@@ -63,31 +64,46 @@ export class SocketBuffers {
     if (socket[LIMITED] === 'both') return
     this.limitUnsent(socket, unsentBytesMax)
     socket[LIMITED] = 'both'
-    if (hasSmallBuffer(socket)) return
-    const { libc, tcpInfo } = this
     const fd = getDescriptor(socket)
-    if (!libc.getSocketOption(fd, IPPROTO_TCP, TCP_INFO, tcpInfo)) return
-    // Kernels before 4.6 leave the field at 0.
-    if ((tcpInfo[RTT_INDEX] || Infinity) <= NEARBY_RTT_US_MAX) this.limitReceiveBuffer(fd)
+    if (hasSmallBuffer(socket)) this.setReceiveBuffer(fd, SMALL_RECEIVE_BYTES)
+    else if (this.isNearby(fd)) this.limitReceiveBuffer(fd)
   }
 
   /**
-   * Gives a socket a small receive buffer. Call it on `connectionAttempt`, since the SYN already
-   * advertises a window. Node has no descriptor at that point, so it gets ours.
+   * Gives a socket a small receive buffer, which `limitBoth` then keeps from growing. Call it on
+   * `connectionAttempt`, since the SYN already advertises a window. Node has no descriptor at that
+   * point, so it gets ours.
    */
   openWithSmallBuffer(socket: LimitedSocket, family: number): void {
     const fd = this.libc.createSocket(family)
     if (fd < 0) return
-    this.libc.setSocketOption(fd, SOL_SOCKET, SO_RCVBUF, SMALL_RECEIVE_BYTES)
+    this.setReceiveBuffer(fd, SMALL_RECEIVE_BYTES)
+    // With a locked size, the SYN would offer no window scaling, and 64 KiB would be the limit.
+    this.libc.setSocketOption(fd, SOL_SOCKET, SO_BUF_LOCK, 0)
     if (socket._handle?.open(fd) === 0) socket[HAS_SMALL_BUFFER] = true
     else closeSync(fd)
   }
 
+  /** Replaces a small receive buffer with the one that `limitBoth` gives other sockets. */
   enlarge(socket: LimitedSocket): void {
+    const { libc } = this
     const fd = getDescriptor(socket)
-    this.libc.setSocketOption(fd, SOL_SOCKET, SO_RCVBUF, UNSCALED_WINDOW_BYTES_MAX)
-    this.libc.setSocketOption(fd, IPPROTO_TCP, TCP_WINDOW_CLAMP, UNSCALED_WINDOW_BYTES_MAX)
     socket[HAS_SMALL_BUFFER] = false
+    this.setReceiveBuffer(fd, libc.receiveBufferBytes.initial / 2)
+    libc.setSocketOption(fd, IPPROTO_TCP, TCP_WINDOW_CLAMP, WINDOW_BYTES_MAX)
+    if (this.isNearby(fd)) this.limitReceiveBuffer(fd)
+    else libc.setSocketOption(fd, SOL_SOCKET, SO_BUF_LOCK, 0)
+  }
+
+  private isNearby(fd: number): boolean {
+    const { libc, tcpInfo } = this
+    if (!libc.getSocketOption(fd, IPPROTO_TCP, TCP_INFO, tcpInfo)) return false
+    // Kernels before 4.6 leave the field at 0.
+    return (tcpInfo[RTT_INDEX] || Infinity) <= NEARBY_RTT_US_MAX
+  }
+
+  private setReceiveBuffer(fd: number, byteCount: number): void {
+    this.libc.setSocketOption(fd, SOL_SOCKET, SO_RCVBUF, byteCount)
   }
 
   /**
@@ -102,7 +118,7 @@ export class SocketBuffers {
     const grownBytes = currentBytes > initial ? currentBytes : 0
     if (grownBytes > max) return
     const byteCount = Math.max(this.getSize(RECEIVE_BYTES), Math.ceil(grownBytes / 2))
-    libc.setSocketOption(fd, SOL_SOCKET, SO_RCVBUF, byteCount)
+    this.setReceiveBuffer(fd, byteCount)
   }
 
   private getSize({ min, max }: { readonly min: number; readonly max: number }): number {

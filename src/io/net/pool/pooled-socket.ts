@@ -35,14 +35,16 @@ const PENDING_BYTES_MAX = 64 * 1024
 const QUOTA_EXEMPT_READS = 64
 
 /** A response that exceeds this size is worth a larger receive buffer. */
-const ENLARGE_AFTER_BYTES = 16 * 1024
+const ENLARGE_AFTER_BYTES = 8 * 1024
 
 /** What stays with a connection when another pooled socket takes it over. */
 export interface ConnectionLink {
   /** Receives the connection's `onread` calls, whose callback cannot be replaced. */
   owner: PooledSocket
-  /** Set while the receive buffer is small. Returns whether it was enlarged. */
-  tryEnlarge?: (() => boolean) | undefined
+  /** Whether the connection has a small receive buffer, or will get one. */
+  hasSmallBuffer: boolean
+  /** Returns whether the small buffer was enlarged. Set once the socket has connected. */
+  tryEnlarge?: () => boolean
 }
 
 /**
@@ -54,7 +56,7 @@ export interface ConnectionLink {
 export class PooledSocket implements Flushable {
   /** The underlying socket. Undefined until the dial completes. */
   socket: Socket | undefined
-  link: ConnectionLink = { owner: this }
+  link: ConnectionLink = { owner: this, hasSmallBuffer: false }
   private pendingWrites: (Uint8Array | string)[] = []
   private pendingBytes = 0
   /**
@@ -320,13 +322,13 @@ export class PooledSocket implements Flushable {
     if (this.redial !== undefined) this.replaceSocket(this.redial)
     else if (this.user === undefined) this.socket?.destroy()
     else this.user.onData(chunk)
-    if (this.receivedBytes > ENLARGE_AFTER_BYTES) this.enlargeBuffer()
+    if (this.link.hasSmallBuffer && this.receivedBytes > ENLARGE_AFTER_BYTES) this.enlargeBuffer()
     return this.socket?.isPaused() === false
   }
 
   private enlargeBuffer(): void {
     const { link, socket } = this
-    if (socket?.destroyed === false && link.tryEnlarge?.() === true) link.tryEnlarge = undefined
+    if (socket?.destroyed === false && link.tryEnlarge?.() === true) link.hasSmallBuffer = false
   }
 
   private readonly onEnd = (): void => {

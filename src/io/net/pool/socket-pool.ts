@@ -46,7 +46,7 @@ export interface SocketPoolOptions {
     readonly shouldEconomize: boolean
     readonly memory: Pick<ProcessMemory, 'sockets'>
     /** Chooses the size of each socket's receive buffer. */
-    readonly responses: Pick<ResponseMemory, 'prepareSocket' | 'tryEnlarge'>
+    readonly responses: Pick<ResponseMemory, 'needsSmallBuffer' | 'prepareSocket' | 'tryEnlarge'>
   }
   /**
    * The cached result of probing the service for HTTP/1.1 support. While the cache says that
@@ -78,6 +78,8 @@ export class SocketPool {
   readonly limit: ConnectionLimit
   /** The number of sockets that are finishing a request whose client has left. */
   abandonedCount = 0
+  /** The number of requests for whose responses memory is reserved. */
+  awaitedCount = 0
   private readonly options: SocketPoolOptions
   private readonly quota = new LoopQuota(LONG_RESPONSE_QUOTA_MS)
   private readonly idleSockets: PooledSocket[] = []
@@ -242,8 +244,8 @@ export class SocketPool {
    * Node asks ahead of each read, and first before the socket connects. A small receive buffer does
    * not bound a read, because a nearby service refills it meanwhile.
    */
-  private getReadBuffer({ owner, tryEnlarge }: ConnectionLink): Buffer {
-    if (!owner.hasReceivedData || tryEnlarge !== undefined) return this.tinyReadBuffer
+  private getReadBuffer(link: ConnectionLink): Buffer {
+    if (!link.owner.hasReceivedData || link.hasSmallBuffer) return this.tinyReadBuffer
     return this.options.budget?.shouldEconomize === true ? this.smallReadBuffer : this.readBuffer
   }
 
@@ -288,9 +290,8 @@ export class SocketPool {
   private limitBuffers({ link }: PooledSocket, socket: Socket): void {
     const { budget } = this.options
     budget?.memory.sockets?.limitBoth(socket, SERVICE_UNSENT_BYTES_MAX)
-    link.tryEnlarge = hasSmallBuffer(socket)
-      ? () => budget?.responses.tryEnlarge(socket) === true
-      : undefined
+    link.hasSmallBuffer = hasSmallBuffer(socket)
+    if (link.hasSmallBuffer) link.tryEnlarge = () => budget?.responses.tryEnlarge(socket) === true
   }
 
   /**
@@ -306,15 +307,18 @@ export class SocketPool {
   private connect(pooledSocket: PooledSocket, onread: OnReadOpts | undefined): void {
     const { tls, keepAliveMs, connectionsMax, budget } = this.options
     this.setMaxAge(pooledSocket)
-    const options = {
+    // Nothing would enlarge the receive buffer of a detached socket.
+    const responses = onread && budget?.responses
+    const isSmall = responses?.needsSmallBuffer === true
+    pooledSocket.link.hasSmallBuffer = isSmall
+    const options: SocketOptions = {
       allowHalfOpen: true,
       noDelay: true,
       keepAlive: keepAliveMs > 0,
       keepAliveInitialDelay: keepAliveMs,
       // A TLS socket has its own buffers.
       ...(onread !== undefined && tls === undefined && { onread }),
-      // Nothing would enlarge the receive buffer of a detached socket.
-      beforeConnect: onread && budget?.responses.prepareSocket,
+      beforeConnect: (socket, family) => responses?.prepareSocket(socket, family, isSmall),
     }
     pooledSocket.dial((done) =>
       this.limit.reserve({

@@ -19,7 +19,7 @@ export interface SocketOptions {
   readonly keepAliveInitialDelay?: number
   readonly onread?: OnReadOpts
   /** Called before each TCP socket sends its SYN. `family` is 4 or 6. */
-  readonly beforeConnect?: ((socket: Socket, family: number) => void) | undefined
+  readonly beforeConnect?: (socket: Socket, family: number) => void
 }
 
 /**
