@@ -1,6 +1,6 @@
 import { signal } from '@preact/signals'
 import type { ListedAgentDocument } from '#server/features/agents/directory/agent-operations.ts'
-import type { WriteResult } from '#server/state/records/record-backend.ts'
+import { mergeWriteResults, type WriteResult } from '#server/state/records/record-backend.ts'
 import { type ApiClient, ApiFailure, describeFailure } from '../api/api-client.ts'
 
 /**
@@ -129,15 +129,5 @@ export class AgentBatch {
     this.isRunning.value = false
     this.selection.value = new Set([...errors.keys(), ...skippedAgents].map(getSelectionKey))
     if (writes.length > 0) this.api.lastWrite.value = mergeWriteResults(writes)
-  }
-}
-
-/** Merges write results, so that the last write doesn't hide warnings from earlier ones. */
-function mergeWriteResults(writes: readonly WriteResult[]): WriteResult {
-  const missingNodes = writes.flatMap(({ missing_nodes: nodes = [] }) => nodes)
-  return {
-    durable: writes.every(({ durable }) => durable),
-    missing_nodes: [...new Map(missingNodes.map((node) => [node.id, node])).values()],
-    warnings: [...new Set(writes.flatMap(({ warnings = [] }) => warnings))],
   }
 }

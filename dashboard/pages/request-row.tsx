@@ -6,10 +6,11 @@ import {
   shortenReason,
   formatStatus,
 } from '#server/proxy/request-outcome.ts'
+import { formatBytes } from '#std/format-bytes.ts'
 import { CapturedBodies } from '../parts/captured-bodies.tsx'
 import { PropertyList } from '../parts/property-list.tsx'
 import { HeaderList } from '../parts/header-list.tsx'
-import { formatBytes, formatCount } from '../parts/quantities.ts'
+import { formatCount } from '../parts/quantities.ts'
 import { RequestLine } from '../parts/request-table.tsx'
 import { buildHref } from '../router.ts'
 import type { LoggedRequest } from './request-log.ts'

@@ -1,11 +1,12 @@
 import type { JSX } from 'preact'
 import type { TenantDocument, TenantsDocument } from '#server/features/tenants/tenant-operations.ts'
 import { compareNaturally } from '#std/natural-order.ts'
+import { formatBytes } from '#std/format-bytes.ts'
 import { useApp, useDocument } from '../app.ts'
 import { AddTenant, TenantActions } from '../forms/tenant-form.tsx'
 import { type Column, DataTable } from '../parts/data-table.tsx'
 import { MoreRows, useRowLimit } from '../parts/long-list.tsx'
-import { formatBytes, pluralize } from '../parts/quantities.ts'
+import { pluralize } from '../parts/quantities.ts'
 import { SearchField } from '../parts/search-field.tsx'
 import { EmptyState, ErrorNotice } from '../parts/state.tsx'
 

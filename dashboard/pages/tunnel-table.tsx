@@ -3,10 +3,11 @@ import type {
   DisconnectedDocument,
   TunnelDocument,
 } from '#server/features/presence/tunnel-operations.ts'
+import { formatBytes } from '#std/format-bytes.ts'
 import { useApp } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { DataTable, type Column } from '../parts/data-table.tsx'
-import { formatBytes, pluralize, formatCount, formatLatency } from '../parts/quantities.ts'
+import { pluralize, formatCount, formatLatency } from '../parts/quantities.ts'
 import { Age, TimeUntil } from '../parts/time.tsx'
 
 interface TunnelTableProps {

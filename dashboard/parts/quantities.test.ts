@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
+import { formatBytes } from '#std/format-bytes.ts'
 import {
-  formatBytes,
   pluralize,
   formatLatency,
   formatNumber,

@@ -1,4 +1,4 @@
-/** Formatters for numbers, sizes and durations. The output is short and of fairly stable width. */
+/** Formatters for numbers and durations. The output is short and of fairly stable width. */
 
 const INTEGER_FORMAT = new Intl.NumberFormat('en', { maximumFractionDigits: 0 })
 
@@ -23,19 +23,6 @@ export function formatPercent(fraction: number): string {
   const percent = fraction * 100
   if (percent > 0 && percent < 0.1) return '< 0.1 %'
   return `${percent === 0 || percent >= 9.95 ? formatCount(percent) : percent.toFixed(1)} %`
-}
-
-const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const
-
-export function formatBytes(bytes: number): string {
-  let value = bytes
-  let unit = 0
-  while (value >= 999.5 && unit < BYTE_UNITS.length - 1) {
-    value /= 1024
-    unit += 1
-  }
-  const digits = unit > 0 && value < 9.95 ? value.toFixed(1) : formatCount(value)
-  return `${digits} ${BYTE_UNITS[unit]}`
 }
 
 /** Formats a latency: `0.8 ms`, `42 ms`, `1.2 s`, `3 min`. */

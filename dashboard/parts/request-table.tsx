@@ -1,6 +1,7 @@
 import type { ComponentChildren, JSX } from 'preact'
+import { formatBytes } from '#std/format-bytes.ts'
 import { formatClockTime } from './chart.tsx'
-import { formatBytes, formatLatency } from './quantities.ts'
+import { formatLatency } from './quantities.ts'
 
 interface RequestTableProps {
   /** Omits the Endpoint column, for lists in which all requests have the same endpoint. */

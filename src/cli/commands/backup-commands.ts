@@ -10,6 +10,7 @@ import type {
   ExportedDocument,
   ImportedDocument,
 } from '#server/features/backup/backup-operations.ts'
+import { mergeWriteResults } from '#server/state/records/record-backend.ts'
 import { generateExportKey, decryptRecords } from '#server/state/records/store/sealed-records.ts'
 import { describeError } from '#std/errors.ts'
 import {
@@ -208,8 +209,6 @@ function* splitIntoBatches(records: Iterable<object>): Generator<object[]> {
 function sumResults(results: readonly ImportedDocument[]): ImportedDocument {
   const sum = (count: (result: ImportedDocument) => number) =>
     results.reduce((total, result) => total + count(result), 0)
-  const nodes = results.flatMap(({ missing_nodes: missingNodes = [] }) => missingNodes)
-  const uniqueMissingNodes = [...new Map(nodes.map((node) => [node.id, node])).values()]
   return {
     restored: sum((result) => result.restored),
     unchanged: sum((result) => result.unchanged),
@@ -217,8 +216,7 @@ function sumResults(results: readonly ImportedDocument[]): ImportedDocument {
     deleted_since: sum((result) => result.deleted_since),
     expired: sum((result) => result.expired),
     unknown_kinds: [...new Set(results.flatMap((result) => result.unknown_kinds))],
-    durable: results.every((result) => result.durable),
-    ...(uniqueMissingNodes.length > 0 && { missing_nodes: uniqueMissingNodes }),
+    ...mergeWriteResults(results),
   }
 }
 

@@ -1,11 +1,10 @@
 import { section } from '#io/config/schema/section.ts'
 import type { UsageDocument, UsageCountsDocument } from '#server/features/usage/usage-operations.ts'
+import { formatBytes } from '#std/format-bytes.ts'
 import { customCommand } from '../api/api-command.ts'
 import { omitEmpty } from '../api/api-session.ts'
 import { endpointFilter, filter, tenantFilter } from '../api/scope-flags.ts'
 import type { Command } from '#io/command/command.ts'
-
-const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
 
 export const COMMANDS: readonly Command[] = [
   customCommand({
@@ -44,9 +43,4 @@ function summarize(
     received: formatBytes(counts.received_bytes),
     sent: formatBytes(counts.sent_bytes),
   })
-}
-
-function formatBytes(bytes: number): string {
-  const power = Math.min(Math.floor(Math.log2(bytes || 1) / 10), BYTE_UNITS.length - 1)
-  return `${Number((bytes / 1024 ** power).toFixed(1))}${BYTE_UNITS[power]}`
 }

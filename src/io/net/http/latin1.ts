@@ -22,3 +22,8 @@ export function encodeLatin1(text: string): Buffer {
 export function writeLatin1(target: Uint8Array, text: string, offset: number): void {
   latin1Write.call(target, text, offset, text.length)
 }
+
+/** Decodes a header value that holds UTF-8. Header values arrive as latin1. */
+export function decodeUtf8Header(value: string): string {
+  return /[\x80-\xff]/.test(value) ? Buffer.from(value, 'latin1').toString('utf8') : value
+}

@@ -1,5 +1,6 @@
 import { type RawHeaders, headerValue, headerValues } from '#core/http/headers.ts'
 import { PATH_OVERRIDE_HEADERS } from '#core/http/path-headers.ts'
+import { decodeUtf8Header } from '#io/net/http/latin1.ts'
 import {
   isHeaderVariant,
   FORWARD_AUTH_CONVENTIONS,
@@ -35,9 +36,9 @@ const callerHeaderCache = new WeakMap<Caller, Readonly<RawHeaders>>()
 export function parseForwardAuthCaller(headers: Readonly<RawHeaders>): Caller | undefined {
   const candidates = FORWARD_AUTH_CONVENTIONS.map(({ prefix, user, separator }) => {
     const readHeader = (name: string): string =>
-      decodeUtf8(headerValue(headers, prefix + name) ?? '')
+      decodeUtf8Header(headerValue(headers, prefix + name) ?? '')
     const groups = headerValues(headers, `${prefix}groups`).flatMap((list) => list.split(separator))
-    const names = groups.map((group) => decodeUtf8(group).trim()).filter(Boolean)
+    const names = groups.map((group) => decodeUtf8Header(group).trim()).filter(Boolean)
     return { user: readHeader(user), email: readHeader('email'), groups: names }
   })
   const email = candidates.find((candidate) => candidate.email !== '')?.email
@@ -137,8 +138,4 @@ function escapeHeaderValue(text: string): string {
 function truncateList(list: string): string {
   if (list.length <= VALUE_BYTES_MAX) return list
   return list.slice(0, Math.max(0, list.lastIndexOf(',', VALUE_BYTES_MAX)))
-}
-
-function decodeUtf8(latin1: string): string {
-  return Buffer.from(latin1, 'latin1').toString()
 }

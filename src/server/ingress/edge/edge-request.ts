@@ -35,6 +35,7 @@ import { isDownloadPath, isListenerPath } from '#io/net/http/port-routes.ts'
 import { normalizeHost } from '#std/host-name.ts'
 import { isIpAddress } from '#std/host-port.ts'
 import { type ResumeAttempt, parseAttempt } from '#io/mux/resume/path-request.ts'
+import { decodeUtf8Header } from '#io/net/http/latin1.ts'
 
 /**
  * What a client asks Piko to carry. Every kind other than `http` is an opaque byte stream.
@@ -148,7 +149,7 @@ export function readEdgeRequest(
       if (clientRequestId === undefined && isRequestId(value)) clientRequestId = value
       else hasInvalidRequestId = true
     } else if (!isEndpointHeader(name)) framingHeaders.record(name, value)
-    else if (endpointHeader && value !== '') headerEndpointId ??= decodeUtf8(value)
+    else if (endpointHeader && value !== '') headerEndpointId ??= decodeUtf8Header(value)
   }
   const error = framingHeaders.validate(protocol === 'HTTP/1.0' ? 0 : 1)
   if (error !== undefined) return { status: 400, error }
@@ -299,11 +300,6 @@ export function toRejectedRequest(head: ReceivedHead): EdgeRequest {
 function isEndpointHeader(name: string): boolean {
   if (name.length !== 15) return false
   return isHeader(name, ENDPOINT_HEADER) || isHeader(name, LEGACY_ENDPOINT_HEADER)
-}
-
-/** Decodes an endpoint id. Header values arrive as latin1, but endpoint ids are UTF-8. */
-function decodeUtf8(value: string): string {
-  return /[\x80-\xff]/.test(value) ? Buffer.from(value, 'latin1').toString('utf8') : value
 }
 
 /** Returns the first label of a host name: `My-Endpoint.piko.example.com:8000` → `My-Endpoint`. */

@@ -69,3 +69,21 @@ export interface RecordBackend {
 export function toWriteResult(durable: boolean, missingNodes: readonly MissingNode[]): WriteResult {
   return { durable, ...(missingNodes.length > 0 && { missing_nodes: missingNodes }) }
 }
+
+/** Combines the results of several writes, so that none hides the warnings of another. */
+export function mergeWriteResults(
+  results: readonly (Pick<WriteResult, 'durable'> & {
+    readonly missing_nodes?: readonly MissingNode[] | undefined
+    readonly warnings?: readonly string[] | undefined
+  })[],
+): WriteResult {
+  const nodes = results.flatMap((result) => result.missing_nodes ?? [])
+  const warnings = [...new Set(results.flatMap((result) => result.warnings ?? []))]
+  return {
+    ...toWriteResult(
+      results.every(({ durable }) => durable),
+      [...new Map(nodes.map((node) => [node.id, node])).values()],
+    ),
+    ...(warnings.length > 0 && { warnings }),
+  }
+}

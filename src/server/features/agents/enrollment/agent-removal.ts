@@ -1,5 +1,5 @@
 import { DAY_MS } from '#std/duration.ts'
-import { toWriteResult, type WriteResult } from '../../../state/records/record-backend.ts'
+import { mergeWriteResults, type WriteResult } from '../../../state/records/record-backend.ts'
 import type { RecordStore } from '../../../state/records/record-store.ts'
 import {
   AGENT_RECORD,
@@ -26,12 +26,7 @@ export async function writeRemoval(
     const value = { ...agent, state: 'removed' } as const
     writes.push(records.putAll(AGENT_RECORD, [[key, { value, step: VERSION_INCREMENTS.remove }]]))
   }
-  const results = await Promise.all(writes)
-  const missingNodes = results.flatMap((result) => result.missing_nodes ?? [])
-  return toWriteResult(
-    results.every(({ durable }) => durable),
-    [...new Map(missingNodes.map((node) => [node.id, node])).values()],
-  )
+  return mergeWriteResults(await Promise.all(writes))
 }
 
 /**
