@@ -195,7 +195,10 @@ function NoAgents({ isFiltered }: { readonly isFiltered: boolean }): JSX.Element
   }
   return isFiltered ? (
     <EmptyState title="No matching agents.">
-      <p>Each word must appear in a name, state, version, platform, address, label or endpoint.</p>
+      <p>
+        Each word must appear in a name, state, version, platform, address, label or endpoint. A key
+        fingerprint, or a label written as name=value, must be complete.
+      </p>
     </EmptyState>
   ) : (
     <EmptyState title="No agent has connected yet.">

@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
 import type { JoinKeysDocument } from '#server/features/agents/enrollment/join-key-operations.ts'
+import { parseSearch, toSearchText } from '#std/search-text.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { type Column, DataTable } from '../parts/data-table.tsx'
@@ -22,11 +23,7 @@ export function JoinKeysPage(): JSX.Element {
   const { router } = useApp()
   const searchQuery = router.route.value.query.get('q') ?? ''
   const { value, failure, refresh } = useDocument<JoinKeysDocument>('/join-keys', 5_000)
-  const searchTerms = searchQuery.toLowerCase().split(/\s+/)
-  const keys = value?.join_keys.filter(({ id, names, tenant_id: tenant, labels }) => {
-    const text = [id, names, tenant, ...formatLabels(labels)].join('\n').toLowerCase()
-    return searchTerms.every((term) => text.includes(term))
-  })
+  const keys = value && searchKeys(value.join_keys, searchQuery)
   return (
     <>
       <header class="title">
@@ -54,6 +51,15 @@ export function JoinKeysPage(): JSX.Element {
       {keys !== undefined && keys.length > 0 && <KeyTable keys={keys} onChange={refresh} />}
     </>
   )
+}
+
+function searchKeys(keys: readonly JoinKey[], query: string): JoinKey[] {
+  const find = (terms: readonly string[]): JoinKey[] =>
+    keys.filter(({ id, names, tenant_id: tenant, labels }) => {
+      const text = toSearchText([id, names, tenant, ...formatLabels(labels)])
+      return terms.every((term) => text.includes(term))
+    })
+  return find(parseSearch(query, (label) => find([toSearchText([label])]).length > 0))
 }
 
 function KeyTable({ keys, onChange }: { keys: readonly JoinKey[]; onChange: () => void }) {

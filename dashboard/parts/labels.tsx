@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
 import { compareNaturally } from '#std/natural-order.ts'
+import { formatLabelQuery } from '#std/search-text.ts'
 import { buildHref } from '../router.ts'
 
 interface LabelsProps {
@@ -19,7 +20,7 @@ export function Labels({ labels, page }: LabelsProps): JSX.Element | null {
   return (
     <span class="labels">
       {labels.toSorted(compareNaturally).map((label) => (
-        <a key={label} href={buildHref([page], { q: label })}>
+        <a key={label} href={buildHref([page], { q: formatLabelQuery(label) })}>
           {label}
         </a>
       ))}

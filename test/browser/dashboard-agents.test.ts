@@ -7,6 +7,7 @@ import { enrollAt, makeJoinKey, startEnrollingNode } from '../support/piko/enrol
 import { WAIT_TIMEOUT_MS } from '../support/runner/eventually.ts'
 import { startServer } from '../support/piko/piko.ts'
 import { BUNDLE, RunningProgram } from '../support/piko/running-program.ts'
+import { atNode, runPiko } from '../support/piko/run-piko.ts'
 import { listenOn } from '../support/piko/sdk.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import { makeStateDir } from '../support/piko/state-directory.ts'
@@ -97,7 +98,9 @@ test("HTML in an agent's name and labels is escaped, and clicking a label filter
   expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(360)
   await label.click()
   await page.getByRole('button', { name: 'Online 1' }).waitFor()
-  expect(await page.getByRole('searchbox').inputValue()).toBe(`note=${HOSTILE}`)
+  expect(await page.getByRole('searchbox').inputValue()).toBe(
+    `note="${HOSTILE.replaceAll('"', '""')}"`,
+  )
   await page.getByRole('link', { name: HOSTILE, exact: true }).click()
   await page.getByText('the name is self-reported').waitFor()
   expect(await page.locator('img').count()).toBe(1)
@@ -305,4 +308,35 @@ test('the page shows the same key fingerprint that a pending agent logs, and app
   await row.getByRole('button', { name: 'Approve' }).click()
   await row.getByText('fingerprint does not match').waitFor()
   expect(await statesOf(node)).toEqual(['pending'])
+})
+
+test('a click on a label lists only the agents, endpoints and join keys with that label', async () => {
+  const node = await startEnrollingNode()
+  for (const [name, labels] of Object.entries({
+    'pump-1': { store: '1', site: 'Building A' },
+    'pump-2': { store: '12', site: 'Building AB' },
+    'pump-3': { superstore: '1', site: 'Building' },
+  })) {
+    const token = enrollAt(node.url, name, await makeJoinKey(node, { names: name, labels }))
+    await listenOn(name, { url: node.url, token, labels })
+  }
+  const { page } = await openAgents(node)
+  const names = async () => page.locator('tbody .name').allInnerTexts()
+  for (const path of ['agents', 'endpoints', 'join-keys']) {
+    for (const name of ['store=1', 'site=Building A']) {
+      await page.evaluate(`location.hash = '#/${path}'`)
+      await expect.poll(names).toHaveLength(3)
+      await page.getByRole('link', { name, exact: true }).click()
+      await expect.poll(names).toEqual(['pump-1'])
+    }
+  }
+
+  const { enrollment } = await node.api.get('getAgent', { params: { name: 'pump-1' } })
+  const piko = async (command, search) =>
+    (await runPiko([command, 'list', '--search', search, ...atNode(node).split(' ')])).stdout
+  for (const command of ['device', 'endpoint', 'tunnel']) {
+    for (const search of ['store=1', 'site=Building A'])
+      expect(new Set((await piko(command, search)).match(/pump-\d/g))).toEqual(new Set(['pump-1']))
+  }
+  expect(await piko('device', enrollment.key_fingerprint)).toMatch(/^NAME.*\npump-1 .*\n$/)
 })

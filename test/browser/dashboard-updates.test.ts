@@ -87,6 +87,15 @@ test('the Updates page shows rollouts, versions, and each failure as text', asyn
   await page.getByRole('button', { name: 'Pause' }).waitFor()
   expect(await getState()).toBe('active')
 
+  await connectDevice(node, {
+    name: 'eu',
+    version: VERSION,
+    status: { ...STATUS, group: 'canary-eu' },
+  })
+  await page.getByRole('link', { name: 'canary', exact: true }).first().click()
+  await page.getByRole('button', { name: 'All 3' }).waitFor()
+  await page.goBack()
+
   await page.setViewportSize({ width: 360, height: 800 })
   expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(360)
   await page.getByRole('link', { name: 'pump-3' }).click()

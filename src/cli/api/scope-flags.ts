@@ -8,7 +8,9 @@ export function filter(help: string): Field<string> {
   return text({ ifEmpty: 'harmless', help })
 }
 
-export const searchFilter = filter('Show only entries containing this text (case-insensitive).')
+export const searchFilter = filter(
+  'Show only entries containing this text, or the whole label name=value (case-insensitive).',
+)
 export const tenantFilter = filter('Filter by tenant.')
 export const endpointFilter = filter('Filter by endpoint.')
 export const nodeFilter = filter('Filter by node.')

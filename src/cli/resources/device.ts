@@ -68,8 +68,8 @@ export const COMMANDS: readonly Command[] = [
       'A device without a connection is "gone", and a revoked one is "removed". ' +
       'To enroll a device, use "piko join-key create". An agent that uses a token instead is ' +
       'listed under its self-reported name. --search matches names, versions, platforms, ' +
-      'addresses, labels (region=eu), endpoints, join key IDs, update-group=<group> and ' +
-      'update-failed.',
+      'addresses, labels (region=eu), endpoints, join key IDs, key fingerprints, ' +
+      'update-group=<group> and update-failed.',
     examples: ['', '--state gone --search fleet=pumps'],
     flags: section({
       search: searchFilter,

@@ -104,8 +104,8 @@ export interface PortAccess {
 
 /** Looks up endpoint labels, such as `region=eu`. */
 export interface EndpointLabels {
-  /** Finds the endpoints with a label that contains `substring`, which must be lowercase. */
-  findByLabel(substring: string): Promise<ReadonlySet<RouteKey>>
+  /** Finds the endpoints with a label that matches `term`, a result of `parseSearchTerm`. */
+  findByLabel(term: string): Promise<ReadonlySet<RouteKey>>
   getLabels(routeKeys: readonly RouteKey[]): Promise<ReadonlyMap<RouteKey, ReadonlySet<string>>>
 }
 

@@ -108,7 +108,12 @@ const listEndpoints = operation({
   summary: "Lists the cluster's endpoints, including those that recently went offline.",
   query: {
     q: optional(
-      mayBeEmpty(text('A case-insensitive substring of the name or of a label (`region=eu`).')),
+      mayBeEmpty(
+        text(
+          'A case-insensitive substring of the name or of a label. `region=eu` matches only ' +
+            'that whole label.',
+        ),
+      ),
     ),
     tenant: optional(mayBeEmpty(text('Only endpoints of this tenant.'))),
     node: optional(mayBeEmpty(text('Only endpoints with a tunnel to this node.'))),

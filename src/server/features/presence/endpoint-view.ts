@@ -1,5 +1,6 @@
 import type { ClusterNode } from '#core/routing-table/node.ts'
 import type { RouteKey } from '#core/routing-table/route-key.ts'
+import { parseSearchTerm } from '#std/search-text.ts'
 import { NodeExposure } from '../../ingress/access/node-exposure.ts'
 import type { EndpointName } from '../../admin/api/property-schemas.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
@@ -74,7 +75,7 @@ class EndpointView implements EndpointLookup {
     const labelMatches =
       searchTerm === undefined
         ? undefined
-        : await this.primary.features.endpointLabels?.findByLabel(searchTerm)
+        : await this.primary.features.endpointLabels?.findByLabel(parseSearchTerm(searchTerm))
     const matchingRecords = Array.from(this.history.records(state, Date.now())).filter(
       ({ routeKey }) => {
         if (searchTerm === undefined && tenant === undefined && node === undefined) return true

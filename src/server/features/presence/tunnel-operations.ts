@@ -160,9 +160,10 @@ const listTunnels = operation({
     q: optional(
       mayBeEmpty(
         text(
-          "Case-insensitive text to search for in the agent's name, address and labels " +
-            '(`region=eu`), in the endpoint ID, and in the subject and ID of the token. A ' +
-            'complete key fingerprint matches the tunnels that the key admitted.',
+          "Case-insensitive text to search for in the agent's name, address and labels, " +
+            'in the endpoint ID, and in the subject and ID of the token. `region=eu` matches ' +
+            'only that whole label. A complete ' +
+            'key fingerprint matches the tunnels that the key admitted.',
         ),
       ),
     ),

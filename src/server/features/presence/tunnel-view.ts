@@ -4,6 +4,7 @@ import { formatKeyFingerprint, isKeyFingerprint } from '#io/auth/keys/key-finger
 import { asRouteKey } from '#core/routing-table/route-key.ts'
 import { shapeValidator } from '#std/shape.ts'
 import { compareCodeUnits } from '#std/natural-order.ts'
+import { parseSearchTerm, toSearchText } from '#std/search-text.ts'
 import { truncate } from '#std/truncate.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
 import { defineCall, parseTextBody, createCallHandler, type Call } from '../../cluster/rpc/call.ts'
@@ -249,6 +250,7 @@ function describeToken(grant: Grant): Partial<TunnelDocument> {
 /** Returns a predicate for the tunnels that match a lowercase search text. */
 function createMatcher(searchText: string): (tunnel: Tunnel) => boolean {
   const isFingerprint = isKeyFingerprint(searchText)
+  const labelTerm = parseSearchTerm(searchText)
   const matchByKey = new Map<string, boolean>()
   const matchesKey = ({ keyFingerprint }: Grant): boolean => {
     const isMatch =
@@ -258,15 +260,17 @@ function createMatcher(searchText: string): (tunnel: Tunnel) => boolean {
   }
   return (tunnel) =>
     getSearchableStrings(tunnel).some((text) => text.toLowerCase().includes(searchText)) ||
+    toSearchText(Array.from(tunnel.announcement.labels, (label) => label.join('='))).includes(
+      labelTerm,
+    ) ||
     (isFingerprint && tunnel.grant !== undefined && matchesKey(tunnel.grant))
 }
 
-/** Returns the strings that a search matches against. */
+/** Returns the strings other than labels that a search matches against. */
 function getSearchableStrings(tunnel: Tunnel): string[] {
   const { announcement, remoteAddress } = tunnel
-  const labels = Array.from(announcement.labels, ([name, value]) => `${name}=${value}`)
   const { subject = '', tokenId = '' } = tunnel.grant ?? {}
-  return [getEndpointId(tunnel), remoteAddress, announcement.name, subject, tokenId, ...labels]
+  return [getEndpointId(tunnel), remoteAddress, announcement.name, subject, tokenId]
 }
 
 function getEndpointId({ routeKey }: Tunnel): string {

@@ -2,6 +2,7 @@ import { hasAnnounced } from '#core/routing-table/node.ts'
 import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
 import { describeError } from '#std/errors.ts'
 import { isReservedName } from '#std/reserved-name.ts'
+import { isLabelTerm, parseSearch } from '#std/search-text.ts'
 import { formatTimestamp } from '../../../admin/api/schema.ts'
 import { defineCall, createCallHandler } from '../../../cluster/rpc/call.ts'
 import { gather } from '../../../cluster/rpc/gather.ts'
@@ -350,16 +351,19 @@ export async function findAgents(
   search: AgentSearch,
 ): Promise<AgentSearchResult> {
   const { q: searchQuery = '', tenant, state, sort, limit, cursor } = search
-  const searchTerms = [...new Set(searchQuery.toLowerCase().match(/\S+/g))]
+  const isInTenant = ({ tenantId }: AgentRow): boolean =>
+    tenant === undefined || tenantId === tenant
+  const matchers = parseSearch(searchQuery, (label) => {
+    for (const row of agents.byMultiWordLabel.get(label)) if (isInTenant(row)) return true
+    return false
+  }).map(createMatcher)
   const getKey = (row: AgentRow): SortKey => [SORT_DIRECTIONS[sort] * getLastSeenRank(row), row.id]
   const counts = { online: 0, gone: 0, pending: 0, removed: 0 }
   let total = 0
   let topRows: readonly AgentRow[] = []
   for await (const batch of agents.scanBatches()) {
     const matchingRows = batch.filter(
-      ({ tenantId, searchText, record }) =>
-        (tenant === undefined || tenantId === tenant) &&
-        searchTerms.every((word) => searchText.includes(word) || word === record?.joinKeyId),
+      (row) => isInTenant(row) && matchers.every((matches) => matches(row)),
     )
     for (const row of matchingRows) counts[row.state] += 1
     const rowsInState =
@@ -369,6 +373,16 @@ export async function findAgents(
     topRows = paginate(topRows.concat(rowsInState), { getKey, limit: limit + 1, cursor }).items
   }
   return { ...paginate(topRows, { getKey, limit }), total, counts }
+}
+
+/** IDs and fingerprints match only as a whole, because any short term may occur in one. */
+function createMatcher(term: string): (row: AgentRow) => boolean {
+  if (isLabelTerm(term)) return ({ labelText }) => labelText.includes(term)
+  const isFingerprint = /^[\da-f]{32}$/.test(term)
+  return ({ searchText, record }) =>
+    searchText.includes(term) ||
+    term === record?.joinKeyId ||
+    (isFingerprint && record !== undefined && term === getKeyFingerprint(record.publicKey))
 }
 
 const SORT_DIRECTIONS: Record<AgentSearch['sort'], number> = { name: 0, recent: -1, silent: 1 }

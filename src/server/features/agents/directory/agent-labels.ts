@@ -1,5 +1,6 @@
 import type { ClusterTable } from '#core/routing-table/cluster-table.ts'
 import type { RouteKey } from '#core/routing-table/route-key.ts'
+import { toSearchText } from '#std/search-text.ts'
 import { splitRouteKey } from '../../../base/tenants/route-key.ts'
 import type { TenantDirectory } from '../../../base/tenants/tenant-directory.ts'
 import type { EndpointLabels } from '../../feature.ts'
@@ -47,18 +48,16 @@ export function createEndpointLabels(options: AgentLabelsOptions): EndpointLabel
   }
 
   return {
-    async findByLabel(substring) {
-      const containsSubstring = (text: string): boolean => text.toLowerCase().includes(substring)
+    async findByLabel(term) {
+      const hasMatch = (labels: readonly string[]): boolean => toSearchText(labels).includes(term)
       const matches = new Set<RouteKey>()
       await refresh()
       for await (const batch of agents.scanBatches()) {
-        for (const row of batch.filter(({ labelText }) => labelText.includes(substring))) {
-          const matchesAssignedLabel = formatLabels(row.record?.labels ?? {}).some(
-            containsSubstring,
-          )
-          for (const listener of matchesAssignedLabel
+        for (const row of batch.filter(({ labelText }) => labelText.includes(term))) {
+          const listeners = hasMatch(formatLabels(row.record?.labels ?? {}))
             ? row.listeners
-            : row.listeners.filter(containsSubstring)) {
+            : row.listeners.filter((listener) => hasMatch([listener]))
+          for (const listener of listeners) {
             const routeKey = tenants.toRouteKey(row.tenantId, getListenerEndpoint(listener))
             if (!isReplaced(row, routeKey)) matches.add(routeKey)
           }

@@ -221,10 +221,12 @@ const listAgents = operation({
       mayBeEmpty(
         text(
           "Case-insensitive search terms. Each term must appear in the agent's name, tenant, " +
-            'state, version, platform, address, labels (`region=eu`) or endpoints. Search for ' +
-            '`duplicated` to find cloned agents, `update-failed` for failed updates, and ' +
-            '`update-group=canary` for an update group. The whole ID of a join key matches ' +
-            'the agents that enrolled with it.',
+            'state, version, platform, address, labels or endpoints. A term such as ' +
+            '`region=eu` or `update-group=canary` matches only that whole label or update ' +
+            'group. Its value includes the following words if an agent has that label. Quotes ' +
+            'fix where it ends, as in `site="Building A"`; double a quote inside them. Search ' +
+            'for `duplicated` to find cloned agents, and `update-failed` for failed updates. ' +
+            'A whole join key ID or key fingerprint matches the agents that enrolled with it.',
           { maxLength: 256 },
         ),
       ),

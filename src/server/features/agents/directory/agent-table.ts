@@ -1,3 +1,4 @@
+import { toSearchText } from '#std/search-text.ts'
 import type { DeletedTenants } from '../../../base/tenants/deleted-tenants.ts'
 import type { AgentName, AgentRecord } from '../agent-record.ts'
 import { dedupeReports, type DeviceReport } from './device-reports.ts'
@@ -71,7 +72,7 @@ export class AgentRow {
    * endpoint index.
    */
   listeners: readonly string[] = []
-  /** The lowercase text that searches match against. `labelText` contains only the labels. */
+  /** The text that searches match against. `labelText` has only the labels and the update group. */
   searchText = ''
   labelText = ''
 
@@ -155,6 +156,11 @@ export class AgentRow {
     this.lastKnown = mergeLastSeen(this.lastKnown, lastSeen, MERGE_WINDOW_MS)
   }
 
+  /** The lowercase labels that a search cannot recognize as one word. */
+  get multiWordLabels(): string[] {
+    return this.labelText.match(/^.*[^\S\n].*$/gm) ?? []
+  }
+
   /** Recomputes `listeners`, `searchText` and `labelText`. */
   updateSearchText(): void {
     const {
@@ -167,13 +173,16 @@ export class AgentRow {
     const { name } = splitAgentDirectoryId(this.id)
     const searchableValues = [name, this.tenantId, this.state, version, platform, address]
     if (this.isDuplicated) searchableValues.push('duplicated')
-    if (update !== undefined) searchableValues.push(`update-group=${update.group}`)
     if (this.reports.some(getFailureId) && this.mayConnect) searchableValues.push('update-failed')
     this.listeners = listeners
-    this.labelText = this.getLabels(listeners).join('\n').toLowerCase()
-    this.searchText = [...searchableValues, ...listeners.map(getListenerEndpoint), this.labelText]
-      .join('\n')
-      .toLowerCase()
+    const labels = this.getLabels(listeners)
+    if (update !== undefined) labels.push(`update-group=${update.group}`)
+    this.labelText = toSearchText(labels)
+    this.searchText = toSearchText([
+      ...searchableValues,
+      ...listeners.map(getListenerEndpoint),
+      ...labels,
+    ])
   }
 }
 
@@ -188,7 +197,8 @@ export class AgentRow {
  * stop.
  */
 export class AgentTable {
-  readonly byEndpoint = new EndpointIndex()
+  readonly byEndpoint = new RowIndex()
+  readonly byMultiWordLabel = new RowIndex()
   /**
    * Enrolled agents that have tunnels from several machines, and so may have been cloned. The
    * DuplicateDetector checks each of them.
@@ -327,6 +337,7 @@ export class AgentTable {
     this.unindex(row)
     row.updateSearchText()
     for (const listener of row.listeners) this.byEndpoint.add(getListenerEndpoint(listener), row)
+    for (const label of row.multiWordLabels) this.byMultiWordLabel.add(label, row)
     this.offlineRows.delete(row)
     if (row.record !== undefined || row.presences.length > 0) return
     if (row.isEnrolled) return this.drop(row)
@@ -337,6 +348,7 @@ export class AgentTable {
 
   private unindex(row: AgentRow): void {
     for (const listener of row.listeners) this.byEndpoint.delete(getListenerEndpoint(listener), row)
+    for (const label of row.multiWordLabels) this.byMultiWordLabel.delete(label, row)
   }
 
   private drop(row: AgentRow): void {
@@ -355,30 +367,28 @@ function getFailureId({ update: { failure } }: DeviceReport): string {
   return failure ? [failure.version, failure.attempt, failure.reason].join('\n') : ''
 }
 
-/**
- * Indexes agents by endpoint. Most endpoints have a single agent, which is stored without a Set.
- */
-class EndpointIndex {
+/** Indexes agents by a string. Most keys have a single agent, which is stored without a Set. */
+class RowIndex {
   private readonly rows = new Map<string, AgentRow | Set<AgentRow>>()
 
-  get(endpointId: string): Iterable<AgentRow> {
-    const existingRows = this.rows.get(endpointId)
+  get(key: string): Iterable<AgentRow> {
+    const existingRows = this.rows.get(key)
     if (existingRows === undefined) return []
     return existingRows instanceof Set ? existingRows : [existingRows]
   }
 
-  add(endpointId: string, row: AgentRow): void {
-    const existingRows = this.rows.get(endpointId) ?? row
+  add(key: string, row: AgentRow): void {
+    const existingRows = this.rows.get(key) ?? row
     if (existingRows instanceof Set) existingRows.add(row)
-    else this.rows.set(endpointId, existingRows === row ? row : new Set([existingRows, row]))
+    else this.rows.set(key, existingRows === row ? row : new Set([existingRows, row]))
   }
 
-  delete(endpointId: string, row: AgentRow): void {
-    const existingRows = this.rows.get(endpointId)
+  delete(key: string, row: AgentRow): void {
+    const existingRows = this.rows.get(key)
     const wasLastRow =
       existingRows instanceof Set
         ? existingRows.delete(row) && existingRows.size === 0
         : existingRows === row
-    if (wasLastRow) this.rows.delete(endpointId)
+    if (wasLastRow) this.rows.delete(key)
   }
 }
