@@ -1,13 +1,17 @@
 import { useSignal } from '@preact/signals'
 import type { JSX } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
-import type { AgentDetailDocument } from '#server/features/agents/directory/agent-operations.ts'
+import type {
+  AgentDetailDocument,
+  AgentsDocument,
+} from '#server/features/agents/directory/agent-operations.ts'
 import type {
   CreatedJoinKeyDocument,
   JoinKeyRequestDocument,
 } from '#server/features/agents/enrollment/join-key-operations.ts'
 import type { AddressesDocument } from '#server/features/nodes/addresses.ts'
 import type { TenantsDocument } from '#server/features/tenants/tenant-operations.ts'
+import type { ApiClient } from '../api/api-client.ts'
 import { useApp, useDocument, useCanWrite } from '../app.ts'
 import { Command } from '../parts/command.tsx'
 import { Dialog, DialogForm, Field, splitCommaList } from '../parts/dialog.tsx'
@@ -15,7 +19,7 @@ import { pluralize } from '../parts/quantities.ts'
 import { ErrorNotice, StatusIndicator } from '../parts/state.tsx'
 import { TimeUntil } from '../parts/time.tsx'
 import { AgentState } from './agent-parts.tsx'
-import { ClientCommands, SAVE_JOIN_KEY_COMMAND } from '#cli/api/client-commands.ts'
+import { ClientCommands, pickAgentName, SAVE_JOIN_KEY_COMMAND } from '#cli/api/client-commands.ts'
 
 const KEY_LIFETIMES = {
   '1h': 'an hour',
@@ -56,23 +60,39 @@ function AddAgentSteps({
   const { api } = useApp()
   const key = useSignal<CreatedJoinKeyDocument | undefined>(undefined)
   const isNetwork = useSignal(false)
+  const name = useSignal('')
   const createKey = async (form: FormData): Promise<void> => {
     isNetwork.value = form.get('serves') === 'network'
-    key.value = await api.call<CreatedJoinKeyDocument>(
-      'POST',
-      '/join-keys',
-      buildJoinKeyRequest(form),
-    )
+    const request = buildJoinKeyRequest(form)
+    name.value = await findUnusedName(api, request)
+    key.value = await api.call<CreatedJoinKeyDocument>('POST', '/join-keys', request)
     onCreate?.()
   }
   if (key.value !== undefined)
-    return <EnrollmentInstructions joinKey={key.value} isNetwork={isNetwork.value} onDone={close} />
+    return (
+      <EnrollmentInstructions
+        joinKey={key.value}
+        name={name.value}
+        isNetwork={isNetwork.value}
+        onDone={close}
+      />
+    )
   return (
     <DialogForm submitLabel="Create join key" onSubmit={createKey} onCancel={close}>
       <p>A machine enrolls once with a join key and then renews its tokens automatically.</p>
       <JoinKeyFields />
     </DialogForm>
   )
+}
+
+async function findUnusedName(
+  api: ApiClient,
+  { names, tenant = '' }: JoinKeyRequestDocument,
+): Promise<string> {
+  const query = new URLSearchParams({ q: names.replace('*', ''), tenant, limit: '1000' })
+  const { agents } = await api.call<AgentsDocument>('GET', `/agents?${query}`)
+  const enrolled = agents.filter(({ enrollment }) => enrollment !== undefined)
+  return pickAgentName(names, new Set(enrolled.map(({ name }) => name)))
 }
 
 function JoinKeyFields(): JSX.Element {
@@ -181,6 +201,7 @@ const EXAMPLE_ALLOW_ENTRY = '192.0.2.7:5432'
 
 function EnrollmentInstructions(props: {
   joinKey: CreatedJoinKeyDocument
+  name: string
   isNetwork: boolean
   onDone: () => void
 }) {
@@ -191,9 +212,10 @@ function EnrollmentInstructions(props: {
     uses: maxUses,
     shared: sharedEndpoints,
     expires_at: expiresAt,
+    tenant_id: tenantId,
   } = props.joinKey
   const { value: addresses, failure } = useDocument<AddressesDocument>('/addresses', 60_000)
-  const name = names.replace('*', '1')
+  const { name } = props
   const endpointId = sharedEndpoints[0]?.replace('*', '1') ?? name
   const serviceTarget = props.isNetwork ? { allow: EXAMPLE_ALLOW_ENTRY } : { port: 3000 }
   const commands = addresses && new ClientCommands(addresses, location.hostname)
@@ -218,7 +240,9 @@ function EnrollmentInstructions(props: {
       </p>
       <ErrorNotice failure={failure} />
       {commands && (
-        <Command text={commands.enrollAgentCommand({ name, endpointId, serviceTarget })} />
+        <Command
+          text={commands.enrollAgentCommand({ name, tenantId, endpointId, serviceTarget })}
+        />
       )}
       {addresses?.downloads === true && (
         <p class="label">

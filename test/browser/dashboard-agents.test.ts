@@ -70,6 +70,34 @@ test('an agent is enrolled with the command shown on the page, then approved and
   expect(dashboard.faults).toEqual([])
 })
 
+test('agents of two tenants can have one name on one machine, and a suggested name is unused', async () => {
+  const node = await startEnrollingNode()
+  await node.api.get('createTenant', { body: { id: 'acme' } })
+  const { page } = await openAgents(node)
+  const HOME = makeStateDir()
+  for (const [tenant, name] of [
+    ['', 'pump-1'],
+    ['acme', 'pump-1'],
+    ['acme', 'pump-2'],
+  ]) {
+    await page.getByRole('button', { name: 'Add an agent' }).click()
+    await page.locator('[name=tenant]').selectOption(tenant)
+    await page.locator('[name=names]').fill('pump-*')
+    await page.keyboard.press('Enter')
+    const command = await page.locator('.command code', { hasText: 'piko agent' }).textContent()
+    const [save, key] = await page.locator('.command code').allTextContents()
+    const start = command.replace(/^piko/, `"${process.execPath}" "${resolve(BUNDLE)}"`)
+    const script = `cd; echo ${key} | ${save}; exec ${start}`
+    const agent = new RunningProgram([], { HOME }, ['sh', '-c', script])
+    const query = { tenant, wait: 'online' }
+    await Promise.race([agent.ended, node.api.get('getEndpoint', { params: { id: name }, query })])
+    expect(await node.api.get('getAgent', { params: { name }, query: { tenant } })).toMatchObject({
+      state: 'online',
+    })
+    await page.getByRole('button', { name: 'Done' }).click()
+  }
+})
+
 test('with downloads enabled, the page shows the install command for a network agent', async () => {
   const flags = ['--downloads.enabled', '--upstream.public-url=https://piko.example.com/']
   const dashboard = await openAgents(await startEnrollingNode('n1', flags))

@@ -11,6 +11,8 @@ export interface CommandEndpoint {
 
 interface EnrollmentOptions {
   readonly name: string
+  /** The join key's tenant, or ''. */
+  readonly tenantId: string
   readonly endpointId: string
   /** What the agent exposes: a local HTTP port, or a network with this allowlist entry. */
   readonly serviceTarget: { readonly port: number } | { readonly allow: string }
@@ -106,11 +108,12 @@ export class ClientCommands {
   }
 
   /**
-   * Builds a command that enrolls an agent with the key saved by SAVE_JOIN_KEY_COMMAND. The key
-   * determines the tenant. If the node serves downloads, the command downloads Piko and installs it
-   * as a service.
+   * Builds a command that enrolls an agent with the key saved by SAVE_JOIN_KEY_COMMAND. If the node
+   * serves downloads, the command downloads Piko and installs it as a service. The command names
+   * the tenant, so that it cannot use the identity of another tenant's agent of the same name.
    */
-  enrollAgentCommand({ name, endpointId, serviceTarget, installFlags }: EnrollmentOptions): string {
+  enrollAgentCommand(options: EnrollmentOptions): string {
+    const { name, tenantId, endpointId, serviceTarget, installFlags } = options
     const url = this.agentUrl
     const usesInstaller = this.addresses.downloads === true
     const [kind, operands, allow] =
@@ -120,6 +123,7 @@ export class ClientCommands {
     const flags = [
       ...allow,
       `--connect.name ${shellQuote(name)}`,
+      ...tenantFlags(tenantId),
       `--connect.join-key-file ${JOIN_KEY_FILE}`,
     ]
     if (usesInstaller) {
@@ -128,9 +132,10 @@ export class ClientCommands {
       const command = `curl -fsSL ${scriptUrl} | sudo sh -s --`
       return [command, ...buildCommandParts(kind, operands, flags)].join(' \\\n  ')
     }
+    const directory = tenantId === '' ? name : `${name}.${tenantId}`
     flags.push(
       `--connect.url ${shellQuote(url)}`,
-      `--state-dir ~/.local/state/piko/${shellQuote(name)}`,
+      `--state-dir ~/.local/state/piko/${shellQuote(directory)}`,
     )
     return buildCommandParts(`piko agent ${kind}`, operands, flags).join(' \\\n  ')
   }
@@ -139,7 +144,7 @@ export class ClientCommands {
     const port = this.addresses[name]
     return [
       `--connect.url ${shellQuote(this.getPortUrl(port).replace('*.', ''))}`,
-      ...(tenantId === '' ? [] : [`--connect.tenant-id ${shellQuote(tenantId)}`]),
+      ...tenantFlags(tenantId),
       ...(port.needs_token ? ['--connect.token "$TOKEN"'] : []),
     ]
   }
@@ -147,6 +152,17 @@ export class ClientCommands {
   private getPortUrl({ url, port, tls }: PortAddressDocument): string {
     return url ?? `${tls ? 'https' : 'http'}://${this.hostname}:${port}`
   }
+}
+
+function tenantFlags(tenantId: string): string[] {
+  return tenantId === '' ? [] : [`--connect.tenant-id ${shellQuote(tenantId)}`]
+}
+
+/** Returns a name that a join key's `names` allow. For a prefix, it is the first unused one. */
+export function pickAgentName(names: string, takenNames: ReadonlySet<string>): string {
+  let number = 1
+  while (takenNames.has(names.replace(/\*?$/, String(number)))) number++
+  return names.replace('*', String(number))
 }
 
 /**

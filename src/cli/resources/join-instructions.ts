@@ -1,5 +1,5 @@
 import type { CreatedJoinKeyDocument } from '#server/features/agents/enrollment/join-key-operations.ts'
-import { type ClientCommands, JOIN_KEY_FILE } from '../api/client-commands.ts'
+import { type ClientCommands, JOIN_KEY_FILE, pickAgentName } from '../api/client-commands.ts'
 import { comment, formatYaml } from '../init/format-yaml.ts'
 import { splitImage } from '../init/image-reference.ts'
 import { formatChart, isPublished, PUSH_COMMAND, selectImage } from '../init/release-location.ts'
@@ -25,11 +25,10 @@ interface JoinOptions {
 /** Formats the shell command that enrolls one machine. */
 export function formatMachineSteps(options: JoinOptions): string {
   const { key, commands, allow, takenNames, installFlags } = options
-  let number = 1
-  while (takenNames.has(key.names.replace(/\*?$/, String(number)))) number++
-  const name = key.names.replace('*', String(number))
+  const name = pickAgentName(key.names, takenNames)
   const serviceTarget = allow.length > 0 ? { allow: allow.join(',') } : { port: 3_000 }
   const endpointId = pickEndpoint(key, name)
+  const enrollment = { name, tenantId: key.tenant_id, endpointId, serviceTarget, installFlags }
   const nameHint =
     key.uses > 1 && name !== key.names
       ? `# Give each device its own --connect.name that matches ${key.names}.\n`
@@ -39,7 +38,7 @@ export function formatMachineSteps(options: JoinOptions): string {
       ? '# This exposes an HTTP service. For a network agent, create the key with --allow.\n'
       : ''
   return `${typeHint}${nameHint}# Save the key as ${JOIN_KEY_FILE} on the device, and run:
-${commands.enrollAgentCommand({ name, endpointId, serviceTarget, installFlags })}\n`
+${commands.enrollAgentCommand(enrollment)}\n`
 }
 
 /**

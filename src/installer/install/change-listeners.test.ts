@@ -126,6 +126,36 @@ test.each([
   expect([names.unit, argv]).toEqual(['piko-agent@site.service', expect.arrayContaining([EU])])
 })
 
+const ACME = '--connect.tenant-id=acme'
+const OTHER_KEY = { PIKO_JOIN_KEY: 'other' }
+const enrolledIn = (tenant) => ({
+  '/var/lib/piko-agent-site/agent.receipt': JSON.stringify({ tenant_id: tenant }),
+})
+
+test.each([
+  ['http site 8080', '', [], [ACME]],
+  [SITE, '', [], [ACME]],
+  [SITE, 'acme', [ACME], []],
+  [SITE, 'globex', [], [ACME]],
+])('"%s" of the tenant %j keeps its identity from another tenant', (line, tenant, own, other) => {
+  const { install } = device(enrolledIn(tenant))
+  install(line, own)
+  expect(() => install(line, other, OTHER_KEY)).toThrow('"--name site-2"')
+  const { stateDir } = install(line, [...other, '--name=site-2'], OTHER_KEY)
+  expect(stateDir).toBe('/var/lib/piko-agent-site-2')
+})
+
+test("a tenant's agent keeps its service, whether or not a command names the tenant", () => {
+  const { install } = device(enrolledIn('acme'))
+  install(SITE)
+  for (const [line, flags, variables] of [
+    [SITE, [], OTHER_KEY],
+    ['tcp site--ssh 22', [ACME], OTHER_KEY],
+    ['tcp site--db 5432', [], { PIKO_JOIN_KEY: '' }],
+  ])
+    expect(install(line, flags, variables).stateDir).toBe('/var/lib/piko-agent-site')
+})
+
 const NARROWED = 'network site --allow=10.0.0.1:1'
 const TOKEN = { PIKO_JOIN_KEY: '', PIKO_TOKEN: 'token' }
 const build = (version) => ({ version, isThisBuild: false, keepsNode: true })

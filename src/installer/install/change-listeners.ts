@@ -14,6 +14,7 @@ import {
   type AgentIdentity,
   type InstalledAgent,
   readEnrolledName,
+  readEnrolledTenant,
   readInstalledAgents,
 } from './installed-agents.ts'
 import {
@@ -50,6 +51,7 @@ interface RequestedAgent extends AgentIdentity {
 export function readAgentWithListener(invocation: InstallInvocation): Service {
   const service = buildAgent(invocation)
   checkSameServer(service, invocation)
+  checkSameTenant(service, invocation)
   return service
 }
 
@@ -124,6 +126,30 @@ function checkSameServer({ names }: Service, invocation: InstallInvocation): voi
     `${names.unit} connects to ${maskUrls(installed.connect.url)}, and this command has another ` +
       `URL and join key. To add a second service, add --name with an unused name, such as ` +
       `"--name ${name}-2". To move the existing service to ${maskUrls(url)}, add "--name ${name}"`,
+  )
+}
+
+/** Rejects a command that is meant for another tenant, but would reuse this service's identity. */
+function checkSameTenant({ names, stateDir }: Service, invocation: InstallInvocation): void {
+  const { argv, installFlags, cwd, machine } = invocation
+  const root = AGENT_SCHEMAS.get(splitAgentArguments(argv, [installFlags]).listener.protocol)
+  const enrolledTenantId = stateDir && readEnrolledTenant(resolve(cwd, stateDir), machine)
+  if (root === undefined || stateDir === '' || enrolledTenantId === undefined) return
+  const { tenantId, joinKey } = (peekSettings(root, invocation) as Required<Settings>).connect
+  if (tenantId === enrolledTenantId) return
+  const name = getInstanceName(names)
+  if (tenantId === '') {
+    // The flag is optional. Its absence matters only if it was given before, with another key.
+    const { connect } = readInstalledAgents(machine).find((agent) => agent.name === name) ?? {}
+    if (!connect?.tenantId || !joinKey.isSet || joinKey.reveal() === connect.joinKey.reveal())
+      return
+  }
+  const [owner, flag] = enrolledTenantId
+    ? [`for the tenant ${enrolledTenantId}`, `pass --connect.tenant-id ${enrolledTenantId}`]
+    : ['without a tenant', 'omit --connect.tenant-id']
+  throw new UsageError(
+    `${names.unit} is enrolled ${owner}. To add a second agent, add --name with an unused name, ` +
+      `such as "--name ${name}-2". To change the existing agent, ${flag}`,
   )
 }
 

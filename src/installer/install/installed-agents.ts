@@ -3,10 +3,9 @@ import { agentConfig } from '#agent/settings.ts'
 import { ConfigError } from '#io/config/diagnostics/diagnostic.ts'
 import type { Environment } from '#io/config/read/expand-env.ts'
 import { loadCommand } from '#io/config/read/load-config.ts'
-import type { SecretText } from '#io/config/schema/secret-text.ts'
 import { type ConfigOf, section } from '#io/config/schema/section.ts'
 import { defaultAgentName } from '#sdk/enrollment/machine.ts'
-import { tryParseJson } from '#std/shape.ts'
+import { shapeValidator, tryParseJson } from '#std/shape.ts'
 import { type Installation, listAgentNames, readInstallation } from './installation.ts'
 import {
   LISTENER_CONFIG_FILE,
@@ -28,12 +27,14 @@ export interface InstalledAgent {
   readonly agentFlags: readonly string[]
   readonly env: Environment
   /** Undefined if the agent's settings cannot be read. */
-  readonly connect: { readonly url: string; readonly joinKey: SecretText } | undefined
+  readonly connect: Pick<AgentSettings['connect'], 'url' | 'tenantId' | 'joinKey'> | undefined
   /** Undefined if the agent does not use enrollment, or its settings cannot be read. */
   readonly identity: AgentIdentity | undefined
 }
 
 export type AgentIdentity = Readonly<Record<'url' | 'tenantId' | 'name' | 'stateDir', string>>
+
+const parseReceipt = shapeValidator({ tenant_id: 'text' })
 
 export function readInstalledAgents(machine: Machine): InstalledAgent[] {
   return listAgentNames(machine).flatMap((name) => {
@@ -45,6 +46,12 @@ export function readInstalledAgents(machine: Machine): InstalledAgent[] {
 /** Returns the name under which a state directory's key is enrolled, or '' if there is none yet. */
 export function readEnrolledName(stateDir: string, machine: Machine): string {
   return String(machine.read(join(stateDir, 'agent.name')) ?? '').trim()
+}
+
+/** Returns the tenant of a state directory's identity, or undefined if it is not known. */
+export function readEnrolledTenant(stateDir: string, machine: Machine): string | undefined {
+  const receipt = tryParseJson(String(machine.read(join(stateDir, 'agent.receipt')) ?? ''))
+  return parseReceipt(receipt)?.tenant_id
 }
 
 /** How a service runs `piko agent`. */
@@ -95,7 +102,8 @@ function getIdentity(
   if (stateDir === '') return undefined
   const path = resolve(cwd, stateDir)
   const enrolledName = name || readEnrolledName(path, machine) || defaultAgentName()
-  return { url, tenantId, name: enrolledName, stateDir: path }
+  const enrolledTenantId = readEnrolledTenant(path, machine) ?? tenantId
+  return { url, tenantId: enrolledTenantId, name: enrolledName, stateDir: path }
 }
 
 function loadSettings(argv: readonly string[], env: Environment): AgentSettings | undefined {

@@ -30,7 +30,8 @@ test('join-key create prints the one-liner with the shared endpoint and an unuse
     expect(stderr).not.toContain(stdout.trim())
     expect(stderr.replaceAll('\\\n  ', '')).toContain(
       'https://piko.test/piko/v1/install.sh | sudo sh -s -- ' +
-        `network net --allow 'db:5432,*.corp:80' --connect.name ${name} `,
+        `network net --allow 'db:5432,*.corp:80' --connect.name ${name} ` +
+        '--connect.tenant-id acme ',
     )
     await enrollAt(node.url, name, stdout)()
   }
