@@ -140,7 +140,10 @@ export interface PrimaryServices {
     rows(): Iterable<SettingRow>
   }
   /** Hooks that one feature provides to other features. Available once all features are built. */
-  readonly features: Pick<FeatureComponents, 'endpointLabels' | 'isEventDurable' | 'updateReports'>
+  readonly features: Pick<
+    FeatureComponents,
+    'endpointLabels' | 'findEnrolledOwner' | 'isEventDurable' | 'updateReports'
+  >
   portAccess(): readonly PortAccess[]
   /** Drains the node without stopping it. Returns a function that cancels the drain. */
   drain(): () => void
@@ -156,6 +159,8 @@ interface ExclusiveHooks {
   readonly downloads?: DownloadRoute
   /** Provides the labels shown in the endpoint list. Primary process only. */
   readonly endpointLabels?: EndpointLabels | undefined
+  /** Names an enrolled agent that serves an endpoint, even while offline. Primary process only. */
+  readonly findEnrolledOwner?: ((routeKey: RouteKey) => Promise<string | undefined>) | undefined
   /** False while an endpoint event is still being saved or replicated. Primary process only. */
   readonly isEventDurable?: ((event: PikoEvent) => boolean) | undefined
   /** Provides the update status of the cluster's devices. Primary process only. */

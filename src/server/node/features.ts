@@ -122,6 +122,7 @@ export class Features {
   readonly operations: readonly BoundOperation[]
   readonly adminLogin: AdminLogin | undefined
   readonly endpointLabels: EndpointLabels | undefined
+  readonly findEnrolledOwner: FeatureComponents['findEnrolledOwner']
   readonly isEventDurable: FeatureComponents['isEventDurable']
   readonly updateReports: FeatureComponents['updateReports']
   private readonly features: readonly FeatureComponents[]
@@ -167,6 +168,7 @@ export class Features {
     node.authentication.listEnrollmentKeyIds = enrollmentHook?.listKeyIds
     this.adminLogin = getExclusiveHook(this.features, 'adminLogin')
     this.endpointLabels = getExclusiveHook(this.features, 'endpointLabels')
+    this.findEnrolledOwner = getExclusiveHook(this.features, 'findEnrolledOwner')
     this.isEventDurable = getExclusiveHook(this.features, 'isEventDurable')
     this.updateReports = getExclusiveHook(this.features, 'updateReports')
   }

@@ -336,7 +336,9 @@ test("an ordinary listener can neither replace a service's network agent nor reg
   await startTcpAgent(node.addresses.upstream, echo)
   await expect.poll(async () => (await api.get('listEndpoints')).total).toBe(1)
   await put('db', echo, { protocol: 'tcp' })
-  expect(await stateOf('db')).toBe(NO_AGENT)
+  expect(await stateOf('db')).toBe(
+    'offline: the agent of its network does not run "piko agent network"',
+  )
   const url = urlOf(node.addresses.upstream)
   await expect(listen('db', { url })).rejects.toThrow(/409.*a service has the name/)
 })

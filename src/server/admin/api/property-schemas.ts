@@ -81,3 +81,9 @@ export function validateEndpoint(
   const error = validateEndpointId(endpointId, tenants.getNamespace(tenantId))
   return error === undefined ? undefined : new ApiError('invalid-request', error)
 }
+
+/** Rejects the names that a URL cannot have as a path segment, since no route could reach them. */
+export function validateNewName(name: string): ApiError | undefined {
+  if (name !== '.' && name !== '..') return undefined
+  return new ApiError('invalid-request', `"${name}" is not a usable name`)
+}

@@ -1,12 +1,13 @@
 import { X509Certificate } from 'node:crypto'
 import { ROOT_CAS_CHARACTERS_MAX } from '#core/protocol/network-header.ts'
 import { parseTarget, parseTargetName, TARGET_FORMAT_HINT } from '#core/protocol/target.ts'
-import { asRouteKey } from '#core/routing-table/route-key.ts'
+import { asRouteKey, type RouteKey } from '#core/routing-table/route-key.ts'
 import { isHostHeader } from '#io/net/http/head-rewrite.ts'
 import { formatHostPort } from '#std/host-port.ts'
 import {
   ENDPOINT_PARAMETERS,
   validateEndpoint,
+  validateNewName,
   type EndpointName,
   pageCursorSchema,
   pageLimitSchema,
@@ -33,7 +34,7 @@ import {
 import { paginate } from '../../cluster/rpc/page.ts'
 import type { LiveRecord } from '../../state/records/record-kind.ts'
 import { splitRouteKey } from '../../base/tenants/route-key.ts'
-import type { NodeServices } from '../feature.ts'
+import type { NodeServices, PrimaryServices } from '../feature.ts'
 import { findMissingTenantWarning } from './missing-tenant-warning.ts'
 import {
   getHostSetting,
@@ -60,6 +61,7 @@ export interface ServiceContext {
   readonly node: Pick<NodeServices, 'records' | 'tenants' | 'table' | 'accessRules'>
   readonly upstreams: ServiceUpstreams
   readonly states: ServiceStates
+  readonly primary: Pick<PrimaryServices, 'features'> | undefined
 }
 
 const SETTING_PROPERTIES = {
@@ -186,8 +188,9 @@ const createService = operation({
   summary: "Creates an endpoint on all nodes that forwards to a host in an agent's network.",
   description:
     'The agent does not have to be connected, but its allowlist must permit the target. ' +
-    'Returns 409 if the name is already used by another network service or by a connected ' +
-    'listener. Once the service exists, listeners cannot register under its name.',
+    'Returns 409 if the name is already used by another network service, a connected ' +
+    'listener or an enrolled agent. ' +
+    'Once the service exists, listeners cannot register under its name.',
   query: ENDPOINT_PARAMETERS.query,
   body: object('NewService', 'A network service.', {
     id: nonEmpty(ENDPOINT_PARAMETERS.params.id),
@@ -206,7 +209,7 @@ const createService = operation({
       `the service ${JSON.stringify(id)} already exists`,
     )
     if (records.get(SERVICE, routeKey) !== undefined) return existsError
-    const value = validateService(context, { id, tenant }, settings, caller)
+    const value = await validateService(context, { id, tenant }, settings, caller)
     if (value instanceof ApiError) return value
     const warning = findMissingTenantWarning(context.node, tenant, settings.via)
     for (let attempt = 0; attempt < CREATE_ATTEMPTS_MAX; attempt++) {
@@ -244,7 +247,7 @@ const putService = operation({
     { params: { id }, query: { tenant }, body, ...caller },
   ) => {
     const { records, tenants } = context.node
-    const value = validateService(context, { id, tenant }, body, caller)
+    const value = await validateService(context, { id, tenant }, body, caller)
     if (value instanceof ApiError) return value
     const result = await records.put(SERVICE, tenants.toRouteKey(tenant, id), value)
     return { id, ...withWarning(result, findMissingTenantWarning(context.node, tenant, body.via)) }
@@ -275,18 +278,24 @@ const deleteService = operation({
 export const SERVICE_OPERATIONS = [listServices, createService, putService, deleteService]
 
 /** Validates the settings against the cluster's state, and returns the record or an error. */
-function validateService(
-  { node: { records, tenants, table, accessRules }, upstreams }: ServiceContext,
+async function validateService(
+  context: ServiceContext,
   { id, tenant }: EndpointName,
   settings: ServiceSettings,
   caller: TenantBinding,
-): Service | ApiError {
+): Promise<Service | ApiError> {
+  const { node, upstreams } = context
+  const { records, tenants, table, accessRules } = node
   const { via } = settings
   const error = validateEndpoint(tenants, tenant, id) ?? validateEndpoint(tenants, tenant, via)
   if (error !== undefined) return error
   const value = parseService(settings)
   if (value instanceof ApiError) return value
   const [routeKey, network] = [tenants.toRouteKey(tenant, id), tenants.toRouteKey(tenant, via)]
+  const nameError = records.has(SERVICE, routeKey)
+    ? undefined
+    : await checkNewName(context, routeKey)
+  if (nameError !== undefined) return nameError
   const quotaError = checkTenantQuota(caller, 'services', () =>
     records.list(SERVICE).map(({ key }) => splitRouteKey(asRouteKey(key)).tenantId),
   )
@@ -322,6 +331,21 @@ function validateService(
     )
   }
   return value
+}
+
+/** A service must not take an offline agent's endpoint, or the agent could not return. */
+async function checkNewName(
+  { primary }: ServiceContext,
+  routeKey: RouteKey,
+): Promise<ApiError | undefined> {
+  const { endpointId: id } = splitRouteKey(routeKey)
+  const owner = await primary?.features.findEnrolledOwner?.(routeKey)
+  if (owner === undefined) return validateNewName(id)
+  return new ApiError(
+    'already-exists',
+    `the endpoint ${JSON.stringify(id)} belongs to the enrolled device ${owner}; choose another ` +
+      'name, or first remove the endpoint with "piko device update --listen"',
+  )
 }
 
 /** Converts the settings to a record, or returns a validation error. */

@@ -58,9 +58,19 @@ export class ServiceStates {
       const cause = causes.find((text) => text !== '')
       const servingNodes = table.getServingNodes(routeKey)
       if (causes.includes('') && servingNodes.length > 0) return { state: 'online', cause }
-      const agentState = servingNodes.length > 0 ? 'is not responding' : 'is not connected'
-      return { state: 'offline', cause: cause ?? `the network agent ${agentState}` }
+      return { state: 'offline', cause: cause ?? this.explainSilence(routeKey) }
     }
+  }
+
+  /** Says why no agent has reported on a service. */
+  private explainSilence(routeKey: RouteKey): string {
+    const { table } = this.node
+    if (table.getServingNodes(routeKey).length > 0) return 'the network agent is not responding'
+    const network = table.networkByService.get(routeKey) ?? routeKey
+    return table.getServingNodes(network).length > 0 &&
+      table.listeners.get(network)?.isNetwork !== true
+      ? 'the agent of its network does not run "piko agent network"'
+      : 'the network agent is not connected'
   }
 
   private async probeLocal(routeKeys: readonly RouteKey[]): Promise<readonly ProbeResult[]> {

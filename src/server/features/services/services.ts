@@ -25,13 +25,14 @@ const SERVICE_CHANGED_REPLY = {
  */
 export const services = defineFeature({
   operations: SERVICE_OPERATIONS,
-  build: (node) => {
+  build: (node, primary) => {
     const upstreams = new ServiceUpstreams(node)
     const states = new ServiceStates(node, upstreams)
     return {
       node,
       upstreams,
       states,
+      primary,
       handlers: [states.handler],
       recordHandlers: [
         recordHandler(SERVICE, (key, record) => {

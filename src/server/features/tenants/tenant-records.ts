@@ -12,7 +12,7 @@ import { ConfigError } from '#io/config/diagnostics/diagnostic.ts'
 import { loadValue } from '#io/config/read/load-config.ts'
 import { oncePerMicrotask } from '#io/net/loop/once-per-microtask.ts'
 import { shapeValidator } from '#std/shape.ts'
-import { unknownTenantError } from '../../admin/api/property-schemas.ts'
+import { unknownTenantError, validateNewName } from '../../admin/api/property-schemas.ts'
 import { ApiError } from '../../admin/api/api-error.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
 import { unscopedTokenRequired } from '../../admin/api/scoped-access.ts'
@@ -137,7 +137,7 @@ class TenantRecords {
     const quotedId = JSON.stringify(id)
     const existsError = new ApiError('already-exists', `the tenant ${quotedId} already exists`)
     if (tenants.get(id) !== undefined) return existsError
-    const error = this.validate(id, settings)
+    const error = validateNewName(id) ?? this.validate(id, settings)
     if (error !== undefined) return error
     const warnings = await this.deletions.prepareCreation(id, records.getDeletedAtMs(TENANT, id))
     const created = { value: { sinceMs: Date.now(), settings, incarnation: randomUUID() } }

@@ -1,9 +1,12 @@
 import { hasAnnounced } from '#core/routing-table/node.ts'
+import type { RouteKey } from '#core/routing-table/route-key.ts'
+import { matchesEndpointPattern } from '#io/auth/tokens/grant.ts'
 import { SYSTEM_TIMERS } from '#io/net/loop/timers.ts'
 import { describeError } from '#std/errors.ts'
 import { isReservedName } from '#std/reserved-name.ts'
 import { isLabelTerm, parseSearch } from '#std/search-text.ts'
 import { formatTimestamp } from '../../../admin/api/schema.ts'
+import { splitRouteKey } from '../../../base/tenants/route-key.ts'
 import { defineCall, createCallHandler } from '../../../cluster/rpc/call.ts'
 import { gather } from '../../../cluster/rpc/gather.ts'
 import { type Page, type SortKey, paginate } from '../../../cluster/rpc/page.ts'
@@ -40,7 +43,12 @@ import { DuplicateDetector, MACHINES_CALL } from './duplicate-detector.ts'
 import { CHANGES_CALL, FeedReader } from './feed-reader.ts'
 import { LocalAgents } from './local-agents.ts'
 import { LastSeenSaver } from './last-seen-saver.ts'
-import { LAST_SEEN, getListenerEndpoint, splitAgentDirectoryId } from './last-seen.ts'
+import {
+  LAST_SEEN,
+  getListenerEndpoint,
+  splitAgentDirectoryId,
+  toAgentDirectoryId,
+} from './last-seen.ts'
 import { findUnreachableEndpoints, REACHABILITY_CALL } from './service-reachability.ts'
 import { countVersions, summarizeUpdates, toFailedDevice } from './update-summary.ts'
 
@@ -197,6 +205,27 @@ class AgentDirectory implements AgentLookup {
     await this.refreshFromFeeds()
     const counts = await countVersions(this.agents, tenant)
     return { ...counts, missing_nodes: this.feedReader.missingNodes }
+  }
+
+  /**
+   * An agent owns the endpoint of its name, and those that it last served. A pattern such as
+   * `site--*` does not reserve its other matches.
+   */
+  readonly findEnrolledOwner = async (routeKey: RouteKey): Promise<string | undefined> => {
+    if (!this.hasEnrolledAgents) return undefined
+    await this.refreshFromFeeds(LABELS_WAIT_MS)
+    const { endpointId: name, tenantId } = splitRouteKey(routeKey)
+    const namesake = this.agents.get(toAgentDirectoryId({ name, tenantId, isEnrolled: true }))
+    const owner = [namesake ?? [], ...this.agents.byEndpoint.get(name)]
+      .flat()
+      .find(
+        ({ enrolledRecord: record, tenantId: ownerTenantId }) =>
+          record !== undefined &&
+          record.state !== 'removed' &&
+          this.node.tenants.getNamespace(ownerTenantId) === tenantId &&
+          record.listen.some((pattern) => matchesEndpointPattern(pattern, name)),
+      )
+    return owner && splitAgentDirectoryId(owner.id).name
   }
 
   private onUpdateFailure(device: FailedDevice | undefined): void {
