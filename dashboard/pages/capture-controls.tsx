@@ -1,14 +1,12 @@
 import { type Signal, useSignal } from '@preact/signals'
 import type { JSX } from 'preact'
 import type { CapturedRequestsDocument } from '#server/features/inspector/capture-operations.ts'
-import type { ClusterDocument } from '#server/features/nodes/cluster-operations.ts'
-import { useDocument, useCanWrite } from '../app.ts'
+import { useCanWrite } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { Select } from '../parts/select.tsx'
-import { saveFile } from '../parts/save-file.ts'
 import { EmptyState } from '../parts/state.tsx'
 import type { CapturedRequest, CaptureReader } from './capture-reader.ts'
-import { serializeHar } from './har.ts'
+import { SaveHar } from './save-har.tsx'
 
 const DURATIONS = { '30s': '30 seconds', '1m': 'a minute', '5m': '5 minutes' } as const
 type Duration = keyof typeof DURATIONS
@@ -76,11 +74,6 @@ interface ControlsProps extends ReaderProps {
 
 /** The buttons of a capture: stop or restart, save as HAR, and delete. */
 export function CaptureControls({ reader, capture, requests, name }: ControlsProps): JSX.Element {
-  const { value: cluster } = useDocument<ClusterDocument>('/cluster', 2_000)
-  const save = (): void => {
-    const fileName = `${name.replaceAll(/[^\w.-]+/g, '-')}.har`
-    saveFile(fileName, serializeHar(requests, cluster?.version ?? ''))
-  }
   const stop = async (): Promise<string> => {
     await reader.stop()
     return ''
@@ -96,9 +89,7 @@ export function CaptureControls({ reader, capture, requests, name }: ControlsPro
       ) : (
         <RestartCapture key="again" reader={reader} />
       )}
-      <button type="button" disabled={requests.length === 0} onClick={save}>
-        Save as HAR
-      </button>
+      <SaveHar name={name} requests={requests} missingNodes={capture.missing_nodes} />
       <Action
         key="delete"
         label="Delete"

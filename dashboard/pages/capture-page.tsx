@@ -69,11 +69,11 @@ export function CapturePage({ endpoint }: CapturePageProps): JSX.Element {
           </div>
           <MissingNodes nodes={capture.missing_nodes} />
           <CaptureNotes capture={capture} />
-          <Requests
-            key={`${capture.since} ${status}`}
-            requests={matchingRequests}
-            isRunning={capture.running}
-          />
+          {matchingRequests.length > 0 ? (
+            <Requests key={`${capture.since} ${status}`} requests={matchingRequests} />
+          ) : (
+            <NoRequests capture={capture} isFiltered={reader.requests.value.length > 0} />
+          )}
         </>
       )}
     </>
@@ -116,12 +116,25 @@ function CaptureNotes({ capture }: { readonly capture: CapturedRequestsDocument 
   )
 }
 
-interface RequestsProps {
-  readonly requests: readonly CapturedRequest[]
-  readonly isRunning: boolean
+function NoRequests(props: {
+  capture: CapturedRequestsDocument
+  isFiltered: boolean
+}): JSX.Element {
+  const { running, missing_nodes: missingNodes } = props.capture
+  if (props.isFiltered) return <EmptyState title="No recorded request has this status." />
+  if (running) {
+    return (
+      <EmptyState title="Waiting for the next request.">
+        <p>Requests appear here when they complete, and connections when they open.</p>
+      </EmptyState>
+    )
+  }
+  const title =
+    missingNodes.length > 0 ? 'No requests are available.' : 'No requests were recorded.'
+  return <EmptyState title={title} />
 }
 
-function Requests({ requests, isRunning }: RequestsProps): JSX.Element {
+function Requests({ requests }: { readonly requests: readonly CapturedRequest[] }): JSX.Element {
   const expandedKey = useSignal<number | undefined>(undefined)
   const rowLimit = useSignal(PAGE_SIZE)
   /**
@@ -129,15 +142,6 @@ function Requests({ requests, isRunning }: RequestsProps): JSX.Element {
    * out of view.
    */
   const frozenRequests = useSignal<readonly CapturedRequest[] | undefined>(undefined)
-  if (requests.length === 0) {
-    return isRunning ? (
-      <EmptyState title="Waiting for the next request.">
-        <p>Requests appear here when they complete, and connections when they open.</p>
-      </EmptyState>
-    ) : (
-      <EmptyState title="No requests were recorded." />
-    )
-  }
   const toggle = (key: number): void => {
     const isOpening = expandedKey.value !== key
     expandedKey.value = isOpening ? key : undefined

@@ -2,6 +2,8 @@ import { expect, test } from 'vitest'
 import type { RequestDocument } from '#server/features/inspector/request-operations.ts'
 import { serializeHar } from './har.ts'
 
+const OPTIONS = { version: '1.0.0', scheme: 'http' } as const
+
 const REQUEST: RequestDocument = {
   time: '2026-01-02T03:04:05.500Z',
   node_id: 'n1',
@@ -20,7 +22,7 @@ const REQUEST: RequestDocument = {
 }
 
 test("serializeHar: an entry has the request's start time and every value of a repeated header", () => {
-  expect(JSON.parse(serializeHar([REQUEST], '1.0.0'))).toMatchObject({
+  expect(JSON.parse(serializeHar([REQUEST], OPTIONS))).toMatchObject({
     log: {
       version: '1.2',
       creator: { name: 'Piko', version: '1.0.0' },
@@ -48,7 +50,7 @@ test('serializeHar: includes recorded bodies as text or base64', () => {
     request_body: { base64: 'AAEC', truncated: true },
     response_body: { text: 'thanks', truncated: false },
   }
-  const { log } = JSON.parse(serializeHar([request], '1.0.0')) as { log: { entries: object[] } }
+  const { log } = JSON.parse(serializeHar([request], OPTIONS)) as { log: { entries: object[] } }
   expect(log.entries[0]).toMatchObject({
     request: { postData: { text: 'AAEC', encoding: 'base64', comment: 'truncated' } },
     response: { content: { size: 20, mimeType: 'text/plain', text: 'thanks' } },

@@ -6,16 +6,23 @@ import type { RequestDocument } from '#server/features/inspector/request-operati
 
 type HeaderMap = RequestDocument['request_headers']
 
+interface HarOptions {
+  readonly version: string
+  readonly scheme: 'http' | 'https'
+  readonly comment?: string | undefined
+}
+
 /** Serializes requests as an HTTP Archive (HAR 1.2), which browsers and other tools can import. */
 export function serializeHar(
   requests: readonly CapturedRequestDocument[],
-  version: string,
+  { version, scheme, comment }: HarOptions,
 ): string {
   const creator = { name: 'Piko', version }
-  return JSON.stringify({ log: { version: '1.2', creator, entries: requests.map(toHarEntry) } })
+  const entries = requests.map((request) => toHarEntry(request, scheme))
+  return JSON.stringify({ log: { version: '1.2', creator, comment, entries } })
 }
 
-function toHarEntry(request: CapturedRequestDocument): object {
+function toHarEntry(request: CapturedRequestDocument, scheme: string): object {
   const { time, duration_ms: durationMs, protocol, response_headers: headers } = request
   const { request_body: requestBody, response_body: responseBody } = request
   return {
@@ -23,7 +30,7 @@ function toHarEntry(request: CapturedRequestDocument): object {
     time: durationMs,
     request: {
       method: request.method,
-      url: `http://${request.host}${request.path}`,
+      url: `${scheme}://${request.host}${request.path}`,
       httpVersion: protocol,
       headers: toHarHeaders(request.request_headers),
       queryString: [],

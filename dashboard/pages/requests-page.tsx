@@ -1,19 +1,17 @@
 import { useSignal } from '@preact/signals'
 import { useEffect, useMemo } from 'preact/hooks'
 import type { JSX } from 'preact'
-import type { ClusterDocument } from '#server/features/nodes/cluster-operations.ts'
 import { FAILURE_OUTCOMES, formatOutcome, REQUEST_OUTCOMES } from '#server/proxy/request-outcome.ts'
-import { useApp, useDocument } from '../app.ts'
+import { useApp } from '../app.ts'
 import { Select, parseOption } from '../parts/select.tsx'
 import { pluralize, formatCount } from '../parts/quantities.ts'
 import { RequestTable } from '../parts/request-table.tsx'
-import { saveFile } from '../parts/save-file.ts'
 import { SearchField } from '../parts/search-field.tsx'
 import { EmptyState, ErrorNotice, MissingNodes } from '../parts/state.tsx'
 import { CaptureLink, CaptureList } from './captures.tsx'
-import { serializeHar } from './har.ts'
 import { RequestLog } from './request-log.ts'
 import { RequestRow } from './request-row.tsx'
+import { SaveHar } from './save-har.tsx'
 
 export const STATUSES = {
   '': 'Any status',
@@ -57,10 +55,6 @@ export function RequestsPage(): JSX.Element {
   ).toString()
   useEffect(() => requestLog.subscribe(filter), [requestLog, filter])
   useEffect(() => () => requestLog.close(), [requestLog])
-  const { value: cluster } = useDocument<ClusterDocument>('/cluster', 2_000)
-  const save = (): void => {
-    saveFile('piko-requests.har', serializeHar(requestLog.requests.value, cluster?.version ?? ''))
-  }
   const isPaused = requestLog.isPaused.value
   return (
     <>
@@ -87,9 +81,11 @@ export function RequestsPage(): JSX.Element {
         <button type="button" onClick={() => requestLog.setPaused(!isPaused)}>
           {isPaused ? 'Resume' : 'Pause'}
         </button>
-        <button type="button" disabled={requestLog.requests.value.length === 0} onClick={save}>
-          Save as HAR
-        </button>
+        <SaveHar
+          name="piko-requests"
+          requests={requestLog.requests.value}
+          missingNodes={requestLog.missingNodes.value}
+        />
         {endpoint !== '' && <CaptureLink endpoint={{ id: endpoint, tenantId: tenant }} />}
         <span class="label count">{pluralize(requestLog.requests.value.length, 'request')}</span>
       </header>

@@ -32,15 +32,21 @@ export function ErrorNotice({ failure }: { failure: ApiFailure | undefined }): J
   )
 }
 
+type MissingNodeList = readonly { id: string; error: string }[]
+
 /** Warns that a cluster-wide response lacks the data of some nodes. */
-export function MissingNodes({ nodes }: { nodes: readonly { id: string; error: string }[] }) {
+export function MissingNodes({ nodes }: { nodes: MissingNodeList }): JSX.Element | null {
   if (nodes.length === 0) return null
-  const nodeList = nodes.map(({ id, error }) => `${id} (${error})`).join(', ')
   return (
     <p class="notice" role="status">
-      Data is missing from {nodeList}.
+      {describeMissingNodes(nodes)}
     </p>
   )
+}
+
+export function describeMissingNodes(nodes: MissingNodeList): string | undefined {
+  if (nodes.length === 0) return undefined
+  return `Data is missing from ${nodes.map(({ id, error }) => `${id} (${error})`).join(', ')}.`
 }
 
 /** Capitalizes the first word, unless it is an identifier such as `forward_url`. */

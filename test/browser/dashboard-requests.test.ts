@@ -8,6 +8,10 @@ import { HttpService } from '../support/http/http-service.ts'
 import { ENDPOINT, type RunningServer, startAgent, startServer } from '../support/piko/piko.ts'
 import { startPrefixProxy } from '../support/http/prefix-proxy.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import { ApiClient } from '../support/admin/api-client.ts'
+import { startCluster, startMember } from '../support/piko/cluster.ts'
+import { makeStateDir } from '../support/piko/state-directory.ts'
+import { CLUSTER_SECRET_FLAG } from '../support/tls/tls-setup.ts'
 
 /** The live requests of the dashboard, in a real browser. */
 
@@ -182,4 +186,45 @@ test('query parameters in the page URL filter the request list', async () => {
   expect(new Set(endpoints)).toEqual(new Set(['wanted']))
   await page.getByRole('link', { name: 'Capture requests' }).click()
   await page.getByRole('link', { name: 'wanted' }).waitFor()
+})
+
+test('a capture and its HAR file name the nodes whose requests were lost', async () => {
+  const flags = [CLUSTER_SECRET_FLAG, '--proxy.public-url=https://*.piko.test']
+  const [n1, n2] = await startCluster(2, { flags })
+  await new ApiClient(n1).get('startCapture', { params: { id: ENDPOINT }, body: {} })
+  for (const node of [n1, n2]) await send(node.addresses.proxy, { path: `/${node.id}` })
+  await new ApiClient(n1).get('stopCapture', { params: { id: ENDPOINT } })
+  const { page } = await openDashboard(
+    `http://127.0.0.1:${n1.addresses.admin.port}/ui/#/endpoints/${ENDPOINT}/capture`,
+  )
+  await page.getByText('2 requests').waitFor()
+  expect(await page.getByText('Data is missing').count()).toBe(0)
+
+  await n2.stop()
+  await page.reload()
+  await page.getByText('Data is missing from n2 (stopped').waitFor()
+  await startMember('n2', [...flags, `--cluster.join=127.0.0.1:${n1.addresses.gossip.port}`])
+  await page.reload()
+  await page.getByText('Data is missing from n2 (started or restarted').waitFor()
+  expect(JSON.parse(await savedHar(page)).log).toMatchObject({
+    comment: expect.stringContaining('missing from n2'),
+    entries: [{ request: { url: expect.stringMatching(/^https:.*\/n1$/) } }],
+  })
+  await page.getByLabel('Status').selectOption('3xx')
+  await page.getByText('No recorded request has this status.').waitFor()
+})
+
+test('a single node that has restarted does not claim that its capture recorded nothing', async () => {
+  const flags = [`--state-dir=${makeStateDir()}`]
+  const node = await startMember('n1', flags)
+  await new ApiClient(node).get('startCapture', { params: { id: ENDPOINT }, body: {} })
+  await send(node.addresses.proxy, {})
+  await new ApiClient(node).get('stopCapture', { params: { id: ENDPOINT } })
+  await node.stop()
+  const { admin } = (await startMember('n1', flags)).addresses
+  const { page } = await openDashboard(
+    `http://127.0.0.1:${admin.port}/ui/#/endpoints/${ENDPOINT}/capture`,
+  )
+  await page.getByText('Data is missing from n1').waitFor()
+  await page.getByText('No requests are available.').waitFor()
 })

@@ -26,6 +26,8 @@ export interface CapturePage {
   readonly hasMore: boolean
   readonly total: number
   readonly dropped: number
+  /** When the process started, as a Unix time. The previous release does not send it. */
+  readonly startedMs?: number
 }
 
 /**

@@ -65,7 +65,8 @@ const capturedRequestsSchema = object(
     next: optional(text('The `cursor` for the next page. Omitted on the last page.')),
     latest: text('The `cursor` to pass when polling for newer requests.'),
     missing_nodes: list(
-      'Nodes that did not respond. Their requests are missing.',
+      'Nodes that did not respond, or that stopped or started after the capture began. Their ' +
+        'requests may be missing.',
       missingNodeSchema,
     ),
   },

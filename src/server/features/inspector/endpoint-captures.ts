@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { asRouteKey } from '#core/routing-table/route-key.ts'
+import { BoundedMap } from '#std/bounded-map.ts'
 import { shapeValidator, tryParseJson } from '#std/shape.ts'
 import { type EndpointName, validateEndpoint } from '../../admin/api/property-schemas.ts'
 import { formatTimestamp } from '../../admin/api/schema.ts'
@@ -24,7 +25,7 @@ import {
   keepAccessible,
   type TenantBinding,
 } from '../../admin/api/scoped-access.ts'
-import { gather, reachableIds } from '../../cluster/rpc/gather.ts'
+import { gather, type MissingNode, reachableIds } from '../../cluster/rpc/gather.ts'
 import { splitRouteKey } from '../../base/tenants/route-key.ts'
 import { type CapturePage, mergePages } from './capture-log.ts'
 import { CaptureRecorder } from './capture-recorder.ts'
@@ -67,6 +68,8 @@ const RETENTION_MS = 3_600_000
  */
 const CAPTURES_MAX = 4
 
+const GONE_NODES_MAX = 1_000
+
 /**
  * Lets operators capture an endpoint's requests. The capture's end time is replicated to all nodes,
  * including nodes that join later. Each node keeps its captured requests in memory and serves them
@@ -76,7 +79,8 @@ class EndpointCaptures implements CaptureStore {
   readonly handlers = [
     createCallHandler(READ_CALL, ({ routeKey, captureId, after }) => {
       const log = this.watcher.getLog(asRouteKey(routeKey), captureId)
-      return log === undefined ? [] : [log.readPage(Number(after[log.id] ?? 0))]
+      const page = log?.readPage(Number(after[log.id] ?? 0))
+      return page === undefined ? [] : [{ ...page, startedMs: this.startedMs }]
     }),
   ]
   readonly recordHandlers = [
@@ -89,6 +93,9 @@ class EndpointCaptures implements CaptureStore {
   /** Holds the requests captured by this process. */
   readonly watcher: CaptureRecorder
   private readonly node: NodeServices
+  private readonly startedMs = Date.now()
+  /** When each stopped or unreachable node was lost. Kept longer than gossip keeps the node. */
+  private readonly goneAtMs = new BoundedMap<string, number>(GONE_NODES_MAX)
 
   constructor(node: NodeServices) {
     const { nodeId, config, tenants } = node
@@ -97,6 +104,12 @@ class EndpointCaptures implements CaptureStore {
       nodeId,
       capturesBodies: config.admin.inspector.bodies,
       tenants,
+    })
+    node.table.watch({
+      nodeChanged: ({ id, status }) => {
+        if (status === 'reachable') this.goneAtMs.delete(id)
+        else if (!this.goneAtMs.has(id)) this.goneAtMs.set(id, Date.now())
+      },
     })
   }
 
@@ -155,7 +168,7 @@ class EndpointCaptures implements CaptureStore {
     const { table, calls, config } = this.node
     const after = parseCursor(cursor)
     const query = { routeKey: existingCapture.key, captureId: existingCapture.value.id, after }
-    const { results, missing: missingNodes } = await gather(
+    const { results, resultsByNode, missing } = await gather(
       calls,
       reachableIds(table),
       READ_CALL,
@@ -176,8 +189,22 @@ class EndpointCaptures implements CaptureStore {
       dropped: pages.reduce((sum, { dropped }) => sum + dropped, 0),
       ...(pages.some(({ hasMore }) => hasMore) && { next: latestCursor }),
       latest: latestCursor,
-      missing_nodes: missingNodes,
+      missing_nodes: [...missing, ...this.findLostLogs(existingCapture.value, resultsByNode)],
     }
+  }
+
+  /** Requests are kept only in memory, so they are lost with the process that recorded them. */
+  private findLostLogs(
+    { sinceMs }: CaptureRecord,
+    pagesByNode: ReadonlyMap<string, readonly CapturePage[]>,
+  ): MissingNode[] {
+    const restarted = [...pagesByNode]
+      .filter(([, pages]) => pages.some(({ startedMs = 0 }) => startedMs > sinceMs))
+      .map(([id]) => ({ id, error: 'started or restarted after the capture began' }))
+    const gone = [...this.goneAtMs]
+      .filter(([id, atMs]) => atMs > sinceMs && !pagesByNode.has(id))
+      .map(([id]) => ({ id, error: 'stopped or became unreachable after the capture began' }))
+    return [...restarted, ...gone]
   }
 
   private find({ tenant, id }: EndpointName): LiveRecord<CaptureRecord> | undefined {
