@@ -1,12 +1,16 @@
 import { signal } from '@preact/signals'
-import { createContext } from 'preact'
+import { type ComponentChildren, createContext } from 'preact'
 import { useContext, useEffect } from 'preact/hooks'
 import type { SignInDocument } from '#server/admin/admin-login.ts'
 import type { ApiClient, ApiFailure } from './api/api-client.ts'
 import { LiveDocuments } from './api/live-document.ts'
-import type { FormOperation } from './forms/form-operation.ts'
-import type { FormSpec } from './forms/form-spec.ts'
 import { Router } from './router.ts'
+
+export interface DialogContent {
+  readonly title: string
+  /** Renders the content. Calling `close` closes the dialog and restores the previous focus. */
+  readonly render: (close: () => void) => ComponentChildren
+}
 
 /** Application state shared by all components. */
 export class App {
@@ -17,10 +21,11 @@ export class App {
   readonly nowMs = signal(Date.now())
   /** The admin port's sign-in methods and the signed-in user. Undefined until loaded. */
   readonly signIn = signal<SignInDocument | undefined>(undefined)
-  /** The open form. `operation` is an error message if the schema could not be loaded. */
-  readonly openForm = signal<{ spec: FormSpec; operation: FormOperation | string } | undefined>(
-    undefined,
-  )
+  /**
+   * The open form or question. It is shown outside the page, with the data that it was opened with,
+   * so polling can neither move it nor change what it acts on.
+   */
+  readonly dialog = signal<DialogContent | undefined>(undefined)
 
   constructor(api: ApiClient) {
     void this.loadSignIn()

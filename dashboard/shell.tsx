@@ -2,7 +2,6 @@ import type { ComponentType, JSX } from 'preact'
 import { useEffect } from 'preact/hooks'
 import type { ClusterDocument } from '#server/features/nodes/cluster-operations.ts'
 import { CanWriteContext, useApp, useDocument, type DocumentState } from './app.ts'
-import { FormHost } from './forms/form-button.tsx'
 import { AccessPage } from './pages/access-page.tsx'
 import { AgentDetail } from './pages/agent-detail.tsx'
 import { AgentsPage } from './pages/agents-page.tsx'
@@ -19,6 +18,7 @@ import { ServicesPage } from './pages/services-page.tsx'
 import { TenantsPage } from './pages/tenants-page.tsx'
 import { UpdatesPage } from './pages/updates-page.tsx'
 import { UsagePage } from './pages/usage-page.tsx'
+import { DialogHost } from './parts/dialog.tsx'
 import { EmptyState } from './parts/state.tsx'
 import { formatDuration } from './parts/quantities.ts'
 import { buildHref } from './router.ts'
@@ -72,6 +72,7 @@ export function Shell(): JSX.Element {
     document.title = `${title} – Piko`
   }, [title])
   useEffect(focusSearchOnSlash, [])
+  useEffect(ignoreHeldEnter, [])
   useEffect(() => {
     // On narrow screens the navigation bar overflows, so scroll the current link into view.
     document.querySelector('[aria-current]')?.scrollIntoView({ block: 'nearest' })
@@ -104,7 +105,7 @@ export function Shell(): JSX.Element {
             <StaleDataBanner cluster={cluster} />
             {cluster.value?.may_write === false && <NoAuthNotice />}
             <CurrentPage />
-            <FormHost />
+            <DialogHost />
             <WriteWarning />
           </CanWriteContext.Provider>
         )}
@@ -231,6 +232,18 @@ function focusSearchOnSlash(): () => void {
     if (searchInput === null) return
     event.preventDefault()
     searchInput.select()
+  }
+  document.addEventListener('keydown', onKeyDown)
+  return () => document.removeEventListener('keydown', onKeyDown)
+}
+
+/**
+ * Keeps a held Enter key from pressing each button that gets the focus, such as a question's.
+ * Returns a function that undoes this.
+ */
+function ignoreHeldEnter(): () => void {
+  const onKeyDown = (event: KeyboardEvent): void => {
+    if (event.key === 'Enter' && event.repeat) event.preventDefault()
   }
   document.addEventListener('keydown', onKeyDown)
   return () => document.removeEventListener('keydown', onKeyDown)

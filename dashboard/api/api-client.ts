@@ -104,7 +104,9 @@ export class ApiClient {
     if (token !== '') headers.set('x-piko-authorization', `Bearer ${token}`)
     const pendingResponse = fetch(`${this.baseUrl}${path}`, { ...request, headers })
     const response = await pendingResponse.catch((cause: unknown) => {
-      throw new ApiFailure(0, 'the node is not responding', { cause })
+      const isWrite = (request.method ?? 'GET') !== 'GET' && !path.includes('dry_run=true')
+      const caveat = isWrite ? '; the change may have been applied' : ''
+      throw new ApiFailure(0, `the node is not responding${caveat}`, { cause })
     })
     const date = Date.parse(response.headers.get('date') ?? '')
     if (!Number.isNaN(date)) this.updateClockSkew(date)

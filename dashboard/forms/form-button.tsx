@@ -1,8 +1,6 @@
 import type { JSX } from 'preact'
-import { useCallback, useEffect } from 'preact/hooks'
 import { describeFailure } from '../api/api-client.ts'
-import { useApp, useCanWrite } from '../app.ts'
-import { Dialog } from '../parts/dialog.tsx'
+import { type DialogContent, useApp, useCanWrite } from '../app.ts'
 import { toSentence } from '../parts/state.tsx'
 import { findOperation, type OpenApiDocument } from './form-operation.ts'
 import type { FormSpec } from './form-spec.ts'
@@ -10,50 +8,35 @@ import { ResourceForm } from './resource-form.tsx'
 
 /** A button that opens a form. Hidden from read-only operators. */
 export function FormButton(props: { label: string; getSpec: () => FormSpec }): JSX.Element | null {
-  const { api, documents, openForm } = useApp()
+  const { api, documents, dialog } = useApp()
   if (!useCanWrite()) return null
   const open = async (spec: FormSpec): Promise<void> => {
     const cached = documents.get<OpenApiDocument>('/openapi.json').document
+    let render: DialogContent['render']
     try {
       cached.value ??= await api.call<OpenApiDocument>('GET', '/openapi.json')
-      openForm.value ??= { spec, operation: findOperation(cached.value, spec.operation) }
+      const operation = findOperation(cached.value, spec.operation)
+      render = (close) => (
+        <div class="resource-form">
+          <ResourceForm spec={spec} operation={operation} close={close} />
+        </div>
+      )
     } catch (error) {
-      openForm.value ??= { spec, operation: toSentence(describeFailure(error)) }
+      render = (close) => (
+        <p class="notice row" role="alert">
+          {toSentence(describeFailure(error))}
+          <button type="button" onClick={close}>
+            Close
+          </button>
+        </p>
+      )
     }
+    dialog.value ??= { title: spec.title, render }
   }
   return (
     <button type="button" aria-haspopup="dialog" onClick={() => void open(props.getSpec())}>
       {props.label}
     </button>
-  )
-}
-
-/** Shows the open form outside the page, where polling cannot move or remove it with its row. */
-export function FormHost(): JSX.Element | null {
-  const { openForm } = useApp()
-  const closeForm = useCallback(() => {
-    openForm.value = undefined
-  }, [openForm])
-  useEffect(() => closeForm, [closeForm])
-  if (openForm.value === undefined) return null
-  const { spec, operation } = openForm.value
-  return (
-    <div class="resource-form">
-      <Dialog title={spec.title} onClose={closeForm}>
-        {(close) =>
-          typeof operation === 'string' ? (
-            <p class="notice row" role="alert">
-              {operation}
-              <button type="button" onClick={close}>
-                Close
-              </button>
-            </p>
-          ) : (
-            <ResourceForm spec={spec} operation={operation} close={close} />
-          )
-        }
-      </Dialog>
-    </div>
   )
 }
 

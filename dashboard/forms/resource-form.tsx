@@ -24,7 +24,7 @@ interface Review {
 
 /** The form for any write: its fields, the equivalent command, and an optional preview. */
 export function ResourceForm({ spec, operation, close }: FormProps): JSX.Element {
-  const { api, documents } = useApp()
+  const { api } = useApp()
   const edits = useSignal<Edits>({})
   const lastReview = useSignal<Review | undefined>(undefined)
   const result = useSignal<ComponentChildren>(undefined)
@@ -48,7 +48,6 @@ export function ResourceForm({ spec, operation, close }: FormProps): JSX.Element
     await spec.precondition?.(api)
     const response = await api.call(request.method, request.url, request.body)
     await spec.after?.(api, values)
-    documents.refresh()
     result.value = spec.renderResult?.(response, values)
     if (result.value === undefined) close()
   }

@@ -14,7 +14,7 @@ import type { TenantsDocument } from '#server/features/tenants/tenant-operations
 import type { ApiClient } from '../api/api-client.ts'
 import { useApp, useDocument, useCanWrite } from '../app.ts'
 import { Command } from '../parts/command.tsx'
-import { Dialog, DialogForm, Field, splitCommaList } from '../parts/dialog.tsx'
+import { DialogForm, Field, splitCommaList } from '../parts/dialog.tsx'
 import { pluralize } from '../parts/quantities.ts'
 import { ErrorNotice, StatusIndicator } from '../parts/state.tsx'
 import { TimeUntil } from '../parts/time.tsx'
@@ -29,20 +29,16 @@ const KEY_LIFETIMES = {
 } as const
 
 /** The "Add an agent" button and dialog, which creates a join key and shows how to enroll. */
-export function AddAgent({ onCreate }: { readonly onCreate?: () => void }): JSX.Element | null {
-  const isOpen = useSignal(false)
+export function AddAgent(): JSX.Element | null {
+  const { dialog } = useApp()
   if (!useCanWrite()) return null
+  const open = (): void => {
+    dialog.value = { title: 'Add an agent', render: (close) => <AddAgentSteps close={close} /> }
+  }
   return (
-    <>
-      <button type="button" class="strong" onClick={() => (isOpen.value = true)}>
-        Add an agent
-      </button>
-      {isOpen.value && (
-        <Dialog title="Add an agent" onClose={() => (isOpen.value = false)}>
-          {(close) => <AddAgentSteps onCreate={onCreate} close={close} />}
-        </Dialog>
-      )}
-    </>
+    <button type="button" class="strong" onClick={open}>
+      Add an agent
+    </button>
   )
 }
 
@@ -50,13 +46,7 @@ export function AddAgent({ onCreate }: { readonly onCreate?: () => void }): JSX.
  * The content of the "Add an agent" dialog. The join key is stored only in this component and is
  * discarded when the dialog closes.
  */
-function AddAgentSteps({
-  onCreate,
-  close,
-}: {
-  onCreate: (() => void) | undefined
-  close: () => void
-}) {
+function AddAgentSteps({ close }: { readonly close: () => void }): JSX.Element {
   const { api } = useApp()
   const key = useSignal<CreatedJoinKeyDocument | undefined>(undefined)
   const isNetwork = useSignal(false)
@@ -66,7 +56,6 @@ function AddAgentSteps({
     const request = buildJoinKeyRequest(form)
     name.value = await findUnusedName(api, request)
     key.value = await api.call<CreatedJoinKeyDocument>('POST', '/join-keys', request)
-    onCreate?.()
   }
   if (key.value !== undefined)
     return (

@@ -1,5 +1,8 @@
 import { signal } from '@preact/signals'
-import type { ListedAgentDocument } from '#server/features/agents/directory/agent-operations.ts'
+import type {
+  AgentDetailDocument,
+  ListedAgentDocument,
+} from '#server/features/agents/directory/agent-operations.ts'
 import { mergeWriteResults, type WriteResult } from '#server/state/records/record-backend.ts'
 import { type ApiClient, ApiFailure, describeFailure } from '../api/api-client.ts'
 
@@ -13,6 +16,8 @@ const CONCURRENCY = 4
 export interface AgentChange {
   /** The past-tense verb for the report, such as `Approved`. */
   readonly verb: string
+  /** The selected agents for which this is false are skipped. */
+  readonly appliesTo: (agent: ListedAgentDocument) => boolean
   readonly apply: (agent: ListedAgentDocument) => Promise<WriteResult>
 }
 
@@ -20,9 +25,8 @@ export interface BatchReport {
   readonly verb: string
   readonly total: number
   readonly succeeded: number
+  /** The agents that failed or were skipped. */
   readonly failures: readonly { readonly agent: ListedAgentDocument; readonly reason: string }[]
-  /** How many agents were skipped because the node stopped responding. */
-  readonly skipped: number
 }
 
 /**
@@ -41,31 +45,46 @@ export function buildAgentPath(
   return `/agents/${encodeURIComponent(name)}${action}?${new URLSearchParams({ tenant })}`
 }
 
-/**
- * Builds the API path for approving an agent. The path includes the key fingerprint shown on the
- * page, so the approval cannot apply to a different key pair that has since requested the same
- * name.
- */
-export function buildApprovalPath(agent: ListedAgentDocument): string {
+/** Sends the fingerprint that was shown, so that no other key pair with this name is approved. */
+export async function approveAgent(
+  api: ApiClient,
+  agent: ListedAgentDocument,
+): Promise<WriteResult> {
   const fingerprint = agent.enrollment?.key_fingerprint
-  const path = buildAgentPath(agent, '/approve')
-  return fingerprint === undefined ? path : `${path}&key_fingerprint=${fingerprint}`
+  return api.call('POST', `${buildAgentPath(agent, '/approve')}&key_fingerprint=${fingerprint}`)
 }
 
-/**
- * Returns the key that identifies a selected row. It includes the key fingerprint, so the row is
- * deselected if another key pair takes over the agent's name.
- */
-function getSelectionKey(agent: ListedAgentDocument): string {
+export async function removeAgent(
+  api: ApiClient,
+  agent: ListedAgentDocument,
+): Promise<WriteResult> {
+  await fetchSameEnrollment(api, agent)
+  return api.call('POST', buildAgentPath(agent, '/remove'))
+}
+
+/** Fetches an agent's current enrollment. Rejects if another key pair has taken over its name. */
+export async function fetchSameEnrollment(
+  api: ApiClient,
+  agent: ListedAgentDocument,
+): Promise<NonNullable<ListedAgentDocument['enrollment']>> {
+  const { enrollment } = await api.call<AgentDetailDocument>('GET', buildAgentPath(agent))
+  if (enrollment && enrollment.key_fingerprint === agent.enrollment?.key_fingerprint)
+    return enrollment
+  throw new Error('nothing was changed, because another key pair now has this name')
+}
+
+/** Includes the key fingerprint, so that a key pair that takes over the name is not selected. */
+export function getSelectionKey(agent: ListedAgentDocument): string {
   return `${getAgentKey(agent)} ${agent.enrollment?.key_fingerprint}`
 }
 
 /**
- * Tracks the selected agents, and runs bulk actions on them. The API changes one agent at a time,
- * so an action can partially fail. Failed and skipped agents stay selected for a retry.
+ * Tracks the selected agents, and runs bulk actions on them. An agent stays selected if a refresh
+ * takes it off the list. The API changes one agent at a time, so an action can partially fail.
+ * Failed and skipped agents stay selected for a retry.
  */
 export class AgentBatch {
-  readonly selection = signal<ReadonlySet<string>>(new Set())
+  readonly selection = signal<ReadonlyMap<string, ListedAgentDocument>>(new Map())
   readonly report = signal<BatchReport | undefined>(undefined)
   readonly isRunning = signal(false)
   private readonly api: ApiClient
@@ -75,50 +94,52 @@ export class AgentBatch {
   }
 
   isSelected(agent: ListedAgentDocument): boolean {
-    return agent.enrollment !== undefined && this.selection.value.has(getSelectionKey(agent))
+    return this.selection.value.has(getSelectionKey(agent))
+  }
+
+  /** Returns the selected agents, in their current state if they are among `listedAgents`. */
+  getSelected(listedAgents: readonly ListedAgentDocument[]): ListedAgentDocument[] {
+    const listed = new Map(listedAgents.map((agent) => [getSelectionKey(agent), agent]))
+    return Array.from(this.selection.value, ([key, agent]) => listed.get(key) ?? agent)
   }
 
   setSelected(agents: readonly ListedAgentDocument[], isSelected: boolean): void {
-    const selection = new Set(this.selection.peek())
-    for (const key of agents.map(getSelectionKey)) {
-      if (isSelected) selection.add(key)
-      else selection.delete(key)
+    const selection = new Map(this.selection.peek())
+    for (const agent of agents) {
+      if (isSelected) selection.set(getSelectionKey(agent), agent)
+      else selection.delete(getSelectionKey(agent))
     }
     this.selection.value = selection
   }
 
   clearSelection(): void {
-    this.selection.value = new Set()
+    this.selection.value = new Map()
   }
 
-  async run(agents: readonly ListedAgentDocument[], { verb, apply }: AgentChange): Promise<void> {
-    const queue = [...agents]
-    const writes: WriteResult[] = []
-    const errors = new Map<ListedAgentDocument, string>()
-    const skippedAgents: ListedAgentDocument[] = []
+  async run(agents: readonly ListedAgentDocument[], change: AgentChange): Promise<void> {
+    const { verb, appliesTo, apply } = change
+    const queue = agents.filter(appliesTo)
+    const writes = new Map<ListedAgentDocument, WriteResult>()
+    const reasons = new Map<ListedAgentDocument, string>()
+    for (const agent of agents.filter((other) => !appliesTo(other)))
+      reasons.set(agent, 'skipped, because this action does not apply in its state')
     const updateReport = (): void => {
       const failures = agents.flatMap((agent) => {
-        const reason = errors.get(agent)
+        const reason = reasons.get(agent)
         return reason === undefined ? [] : [{ agent, reason }]
       })
-      const counts = {
-        total: agents.length,
-        succeeded: writes.length,
-        skipped: skippedAgents.length,
-      }
-      this.report.value = { verb, ...counts, failures }
+      this.report.value = { verb, total: agents.length, succeeded: writes.size, failures }
     }
     const runWorker = async (): Promise<void> => {
       for (let agent = queue.shift(); agent !== undefined; agent = queue.shift()) {
         try {
-          writes.push(await apply(agent))
+          writes.set(agent, await apply(agent))
         } catch (error) {
+          reasons.set(agent, describeFailure(error))
+          // Give up on an unresponsive node, since each request could take the full timeout.
           const isUnresponsive = error instanceof ApiFailure && error.status === 0
-          const caveat = isUnresponsive ? '; the change may have been applied' : ''
-          errors.set(agent, describeFailure(error) + caveat)
-          // The node is unresponsive. Skip the remaining agents, since each request could take the
-          // full timeout.
-          if (isUnresponsive) skippedAgents.push(...queue.splice(0))
+          for (const skipped of isUnresponsive ? queue.splice(0) : [])
+            reasons.set(skipped, 'skipped, because the node stopped responding')
         }
         updateReport()
       }
@@ -127,7 +148,7 @@ export class AgentBatch {
     updateReport()
     await Promise.all(Array.from({ length: CONCURRENCY }, runWorker))
     this.isRunning.value = false
-    this.selection.value = new Set([...errors.keys(), ...skippedAgents].map(getSelectionKey))
-    if (writes.length > 0) this.api.lastWrite.value = mergeWriteResults(writes)
+    this.setSelected([...writes.keys()], false)
+    if (writes.size > 0) this.api.lastWrite.value = mergeWriteResults([...writes.values()])
   }
 }

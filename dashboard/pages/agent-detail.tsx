@@ -25,7 +25,7 @@ export function AgentDetail(): JSX.Element {
   const tenant = query.get('tenant') ?? ''
   const searchParams = new URLSearchParams({ tenant })
   if (query.get('enrolled') === 'false') searchParams.set('enrolled', 'false')
-  const { value, failure, refresh } = useDocument<AgentDetailDocument>(
+  const { value, failure } = useDocument<AgentDetailDocument>(
     `/agents/${encodeURIComponent(name)}?${searchParams}`,
     2_000,
   )
@@ -49,10 +49,10 @@ export function AgentDetail(): JSX.Element {
               <LabelEditor
                 label="Edit labels"
                 agents={[agent]}
-                save={async (apply) => apply(agent).then(refresh)}
+                save={async (apply) => apply(agent)}
               />
             )}
-            <AgentActions agent={agent} onChange={refresh} />
+            <AgentActions agent={agent} />
           </span>
         )}
       </header>

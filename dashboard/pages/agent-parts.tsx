@@ -7,7 +7,14 @@ import { Labels, formatLabels } from '../parts/labels.tsx'
 import { StatusIndicator, type Tone } from '../parts/state.tsx'
 import { Age } from '../parts/time.tsx'
 import { buildHref } from '../router.ts'
-import { buildAgentPath, buildApprovalPath } from './agent-batch.ts'
+import { formatEndpoint } from './access-parts.tsx'
+import {
+  approveAgent,
+  buildAgentPath,
+  fetchSameEnrollment,
+  getSelectionKey,
+  removeAgent,
+} from './agent-batch.ts'
 import { formatNames } from '../parts/format-names.ts'
 
 interface AgentProps {
@@ -73,16 +80,34 @@ export const PENDING_CAUSES = {
   },
 } as const
 
-/**
- * Returns the confirmation prompt for approving an agent. Returns undefined if no confirmation is
- * needed: the agent is new and requests no endpoint that someone else has served.
- */
-function getApprovalPrompt({ enrollment }: ListedAgentDocument): string | undefined {
-  const { cause = 'new', contested } = enrollment ?? {}
-  if (contested !== undefined)
-    return `${contested} was previously served by another agent or program. Approve anyway?`
-  return cause === 'new' ? undefined : `${PENDING_CAUSES[cause].long} Does the fingerprint match?`
+/** Identifies the agents that a question is about, and warns of those that need a closer look. */
+export function AgentIdentities(props: { agents: readonly ListedAgentDocument[] }): JSX.Element {
+  return (
+    <ul class="rows scrolling" tabIndex={0} aria-label="Agents">
+      {props.agents.map((agent) => {
+        const { cause = 'new', contested } = agent.enrollment ?? {}
+        return (
+          <li key={getSelectionKey(agent)}>
+            <span>
+              <span class="name">{formatEndpoint(agent.name, agent.tenant_id)}</span>
+              {cause !== 'new' && <span class="detail error">{PENDING_CAUSES[cause].long}</span>}
+              {contested !== undefined && (
+                <span class="detail error">
+                  {contested} was previously served by another agent or program.
+                </span>
+              )}
+            </span>
+            <Fingerprint agent={agent} />
+          </li>
+        )
+      })}
+    </ul>
+  )
 }
+
+export const APPROVAL_NOTE = 'Compare each key fingerprint with the one in the agent’s log.'
+export const REMOVAL_NOTE =
+  'Removal closes all tunnels, and no key pair can connect under the name.'
 
 export function LastSeen({ agent: { tunnels, last_seen: lastSeen } }: AgentProps): JSX.Element {
   if (tunnels > 0) return <>now</>
@@ -130,45 +155,34 @@ export function AgentEndpoints({ agent, max }: AgentProps & { readonly max: numb
 }
 
 /** The action buttons for an enrolled agent: approve, remove or clear, depending on its state. */
-export function AgentActions(
-  props: AgentProps & { readonly onChange: () => void },
-): JSX.Element | null {
+export function AgentActions({ agent }: AgentProps): JSX.Element | null {
   const { api } = useApp()
-  const { name, state, enrollment } = props.agent
-  if (enrollment === undefined) return null
-  const confirmationText =
-    enrollment.cause === 'reimaged'
-      ? 'Neither its old key pair nor the new one will be able to connect.'
-      : 'Its tunnels will be closed, and it will not be able to reconnect.'
-  const createHandler = (method: 'POST' | 'DELETE', path: string) => async (): Promise<string> => {
-    await api.call(method, path)
-    props.onChange()
-    return ''
+  if (agent.enrollment === undefined) return null
+  const clear = async (): Promise<unknown> => {
+    await fetchSameEnrollment(api, agent)
+    return api.call('DELETE', buildAgentPath(agent))
   }
+  const renderAction = (
+    label: string,
+    note: string,
+    apply: () => Promise<unknown>,
+  ): JSX.Element => (
+    <Action
+      label={label}
+      question={`${label} ${formatEndpoint(agent.name, agent.tenant_id)}?`}
+      run={async () => apply().then(() => '')}
+    >
+      <AgentIdentities agents={[agent]} />
+      <p>{note}</p>
+    </Action>
+  )
   return (
     <span class="actions">
-      {state === 'pending' && (
-        <Action
-          label="Approve"
-          confirmation={getApprovalPrompt(props.agent)}
-          run={createHandler('POST', buildApprovalPath(props.agent))}
-        />
-      )}
-      {state === 'removed' ? (
-        <Action
-          key="clear"
-          label="Clear"
-          confirmation={`Forget ${name}? A join key can then enroll this name again.`}
-          run={createHandler('DELETE', buildAgentPath(props.agent))}
-        />
-      ) : (
-        <Action
-          key="remove"
-          label="Remove"
-          confirmation={`Remove ${name}? ${confirmationText}`}
-          run={createHandler('POST', buildAgentPath(props.agent, '/remove'))}
-        />
-      )}
+      {agent.state === 'pending' &&
+        renderAction('Approve', APPROVAL_NOTE, async () => approveAgent(api, agent))}
+      {agent.state === 'removed'
+        ? renderAction('Clear', 'A join key can then enroll this name and key pair again.', clear)
+        : renderAction('Remove', REMOVAL_NOTE, async () => removeAgent(api, agent))}
     </span>
   )
 }

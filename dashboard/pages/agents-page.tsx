@@ -42,7 +42,7 @@ export function AgentsPage(): JSX.Element {
   const state = parseOption(STATES, query.get('state'), 'all')
   const sort = parseOption(SORT_ORDERS, query.get('sort'), 'name')
   const searchQuery = query.get('q') ?? ''
-  const { value, failure, refresh } = useLongList<AgentsDocument>('/agents', {
+  const { value, failure } = useLongList<AgentsDocument>('/agents', {
     state,
     sort,
     q: searchQuery,
@@ -80,15 +80,19 @@ export function AgentsPage(): JSX.Element {
         <>
           <MissingNodes nodes={value.missing_nodes} />
           <div class="above-rows">
-            {enrolledAgents.some((agent) => batch.isSelected(agent)) ? (
-              <SelectedAgents batch={batch} agents={enrolledAgents} onChange={refresh} />
+            {batch.selection.value.size > 0 ? (
+              <SelectedAgents
+                batch={batch}
+                agents={enrolledAgents}
+                unlistedCount={value.total - value.agents.length}
+              />
             ) : (
               <StateFilter counts={value.counts} selected={state} />
             )}
             <BatchStatus batch={batch} />
           </div>
           {value.total > 0 ? (
-            <AgentTable result={value} batch={batch} onChange={refresh} />
+            <AgentTable result={value} batch={batch} />
           ) : (
             <NoAgents isFiltered={searchQuery !== '' || state !== 'all'} />
           )}
@@ -125,21 +129,16 @@ function StateFilter(props: { counts: AgentsDocument['counts']; selected: string
 interface TableProps {
   readonly result: AgentsDocument
   readonly batch: AgentBatch
-  readonly onChange: () => void
 }
 
-function AgentTable({ result: { agents, total }, batch, onChange }: TableProps): JSX.Element {
+function AgentTable({ result: { agents, total }, batch }: TableProps): JSX.Element {
   const enrolledAgents = agents.filter(isEnrolled)
   const nameColumn =
     useCanWrite() && enrolledAgents.length > 0
       ? buildSelectableNameColumn(batch, enrolledAgents)
       : NAME_COLUMN
   const hasTenants = agents.some(({ tenant_id: tenant }) => tenant !== '')
-  const actionsColumn: Column<ListedAgentDocument> = {
-    title: '',
-    cell: (agent) => <AgentActions agent={agent} onChange={onChange} />,
-  }
-  const columns = [nameColumn, ...(hasTenants ? [TENANT_COLUMN] : []), ...COLUMNS, actionsColumn]
+  const columns = [nameColumn, ...(hasTenants ? [TENANT_COLUMN] : []), ...COLUMNS]
   return (
     <div class="agents">
       <DataTable caption="Agents" columns={columns} rows={agents} getRowKey={buildAgentHref} />
@@ -267,4 +266,5 @@ const COLUMNS: readonly Column<ListedAgentDocument>[] = [
     title: 'Endpoints',
     cell: (agent) => (agent.endpoints.length > 0 ? <AgentEndpoints agent={agent} max={2} /> : '–'),
   },
+  { title: '', cell: (agent) => <AgentActions agent={agent} /> },
 ]

@@ -49,20 +49,15 @@ const COLUMNS: readonly Column<CertificateDocument>[] = [
   { title: 'Last error', cell: ({ last_error: error }) => error },
 ]
 
-interface Props {
-  readonly status: CertificatesDocument
-  readonly onChange: () => void
-}
-
 /** Lists the ACME certificates that the cluster manages, with the last error of failed orders. */
-export function AutomaticCertificates({ status, onChange }: Props): JSX.Element {
+export function AutomaticCertificates({ status }: { status: CertificatesDocument }): JSX.Element {
   const { directory: directoryUrl, account_url: accountUrl, certificates } = status
   const canWrite = useCanWrite()
   const actionsColumn: Column<CertificateDocument> = {
     title: 'Actions',
     // Keyed by issue time, so that a new certificate resets the buttons' status messages.
     cell: (certificate) => (
-      <CertificateActions key={certificate.issued} certificate={certificate} onChange={onChange} />
+      <CertificateActions key={certificate.issued} certificate={certificate} />
     ),
   }
   const sortedCertificates = certificates.toSorted(
@@ -85,7 +80,7 @@ export function AutomaticCertificates({ status, onChange }: Props): JSX.Element 
         {accountUrl && `, account ${accountUrl}`}.
         {hiddenCount > 0 && ` Run piko certificate list to see ${formatCount(hiddenCount)} more.`}
       </p>
-      {accountUrl && <NewAccountButton onChange={onChange} />}
+      {accountUrl && <NewAccountButton />}
     </section>
   )
 }

@@ -1,10 +1,11 @@
-import { type Signal, useSignal } from '@preact/signals'
+import { useSignal } from '@preact/signals'
 import type { JSX } from 'preact'
 import type { CapturedRequestsDocument } from '#server/features/inspector/capture-operations.ts'
 import { useCanWrite } from '../app.ts'
 import { Action } from '../parts/action.tsx'
-import { Select } from '../parts/select.tsx'
+import { DurationSelect } from '../parts/select.tsx'
 import { EmptyState } from '../parts/state.tsx'
+import { formatEndpoint } from './access-parts.tsx'
 import type { CapturedRequest, CaptureReader } from './capture-reader.ts'
 import { SaveHar } from './save-har.tsx'
 
@@ -31,7 +32,7 @@ export function CaptureStart({ reader }: ReaderProps): JSX.Element {
         during the capture and for an hour afterwards.
       </p>
       <div class="tools">
-        <DurationSelect duration={duration} />
+        <DurationSelect duration={duration} options={DURATIONS} />
         <Action label="Start" run={start} />
       </div>
     </EmptyState>
@@ -39,28 +40,19 @@ export function CaptureStart({ reader }: ReaderProps): JSX.Element {
 }
 
 /** A button that replaces a finished capture with a new one. */
-function RestartCapture({ reader }: ReaderProps): JSX.Element {
+function RestartCapture({ reader, subject }: ReaderProps & { subject: string }): JSX.Element {
   const duration = useSignal<Duration>('1m')
   const start = async (): Promise<string> => {
     await reader.start(duration.value)
     return ''
   }
-  const confirmation = (
-    <>
-      Discard these requests and capture for <DurationSelect duration={duration} />
-    </>
-  )
-  return <Action label="Capture again" confirmation={confirmation} run={start} />
-}
-
-function DurationSelect({ duration }: { readonly duration: Signal<Duration> }): JSX.Element {
   return (
-    <Select
-      label="Duration"
-      value={duration.value}
-      options={DURATIONS}
-      onChange={(selectedDuration) => (duration.value = selectedDuration)}
-    />
+    <Action label="Capture again" question={`Capture ${subject} again?`} run={start}>
+      <p>
+        Discard these requests and capture for{' '}
+        <DurationSelect duration={duration} options={DURATIONS} />
+      </p>
+    </Action>
   )
 }
 
@@ -74,6 +66,7 @@ interface ControlsProps extends ReaderProps {
 
 /** The buttons of a capture: stop or restart, save as HAR, and delete. */
 export function CaptureControls({ reader, capture, requests, name }: ControlsProps): JSX.Element {
+  const subject = formatEndpoint(capture.endpoint_id, capture.tenant_id)
   const stop = async (): Promise<string> => {
     await reader.stop()
     return ''
@@ -87,15 +80,17 @@ export function CaptureControls({ reader, capture, requests, name }: ControlsPro
       {capture.running ? (
         <Action key="stop" label="Stop" run={stop} />
       ) : (
-        <RestartCapture key="again" reader={reader} />
+        <RestartCapture key="again" reader={reader} subject={subject} />
       )}
       <SaveHar name={name} requests={requests} missingNodes={capture.missing_nodes} />
       <Action
         key="delete"
         label="Delete"
-        confirmation="The captured requests will be deleted for all operators."
+        question={`Delete the capture of ${subject}?`}
         run={remove}
-      />
+      >
+        <p>The captured requests will be deleted for all operators.</p>
+      </Action>
     </>
   )
 }

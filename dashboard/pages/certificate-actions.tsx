@@ -9,21 +9,16 @@ import { useApp } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { toSentence } from '../parts/state.tsx'
 
-interface ChangeProps {
-  /** Called after an action succeeds. */
-  readonly onChange: () => void
-}
-
 /** The renew and revoke buttons for one certificate. */
 export function CertificateActions({
   certificate: { name, state, expires, revoked, next_attempt: nextAttempt },
-  onChange,
-}: ChangeProps & { readonly certificate: CertificateDocument }): JSX.Element {
+}: {
+  readonly certificate: CertificateDocument
+}): JSX.Element {
   const { api, nowMs } = useApp()
   const runAction = async (verb: string): Promise<string> => {
     const path = `/certificates/${encodeURIComponent(name)}/${verb}`
     const result = await api.call<OrderRequestedDocument | RevokedDocument>('POST', path)
-    onChange()
     const outcome = 'next' in result ? 'Revoked.' : 'A certificate is being ordered.'
     return [outcome, ...(result.warnings ?? []).map(toSentence)].join(' ')
   }
@@ -34,41 +29,40 @@ export function CertificateActions({
       {canOrder && (
         <Action
           label={expires === undefined ? 'Order now' : 'Renew'}
-          confirmation={
-            state === 'valid' ? 'A new certificate will be issued with a new key.' : undefined
-          }
+          question={state === 'valid' ? `Renew the certificate of ${name}?` : undefined}
           run={async () => runAction('renew')}
-        />
+        >
+          <p>A new certificate will be issued with a new key.</p>
+        </Action>
       )}
       {isUnexpired && revoked === undefined && (
         <Action
           label="Revoke"
-          confirmation={
-            'Clients may reject the certificate until its replacement ' +
-            'is issued. This cannot be undone.'
-          }
+          question={`Revoke the certificate of ${name}?`}
           run={async () => runAction('revoke')}
-        />
+        >
+          <p>
+            Clients may reject the certificate until its replacement is issued. This cannot be
+            undone.
+          </p>
+        </Action>
       )}
     </span>
   )
 }
 
-export function NewAccountButton({ onChange }: ChangeProps): JSX.Element {
+export function NewAccountButton(): JSX.Element {
   const { api } = useApp()
   const replaceAccount = async (): Promise<string> => {
     await api.call<AccountDocument>('POST', '/acme/account')
-    onChange()
     return 'A new ACME account was created.'
   }
   return (
-    <Action
-      label="New account"
-      confirmation={
-        'Existing certificates stay in use. CAA records that set accounturi must be updated ' +
-        'to the new account URL.'
-      }
-      run={replaceAccount}
-    />
+    <Action label="New account" question="Replace the ACME account?" run={replaceAccount}>
+      <p>
+        Existing certificates stay in use. CAA records that set accounturi must be updated to the
+        new account URL.
+      </p>
+    </Action>
   )
 }

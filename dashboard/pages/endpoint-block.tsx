@@ -8,9 +8,10 @@ import type {
 import { warnIfUnknownEndpoint } from '../api/unknown-endpoint.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
-import { Select } from '../parts/select.tsx'
+import { DurationSelect } from '../parts/select.tsx'
 import { TimeUntil } from '../parts/time.tsx'
 import type { CommandEndpoint } from '#cli/api/client-commands.ts'
+import { formatEndpoint } from './access-parts.tsx'
 
 const DURATIONS = {
   '10m': '10 minutes',
@@ -20,24 +21,15 @@ const DURATIONS = {
 } as const
 type Duration = keyof typeof DURATIONS
 
-export interface BlockState {
-  /** The endpoint's active block, or undefined if it is not blocked. */
-  readonly value: BlockDocument | undefined
-  readonly refresh: () => void
-}
-
 /** Polls the block list and returns the endpoint's block, if any. */
-export function useBlock({ id, tenantId }: Required<CommandEndpoint>): BlockState {
-  const { value, refresh } = useDocument<BlocksDocument>('/blocks', 5_000)
-  const activeBlock = value?.blocks.find((block) => {
-    return block.endpoint_id === id && block.tenant_id === tenantId
-  })
-  return { value: activeBlock, refresh }
+export function useBlock({ id, tenantId }: Required<CommandEndpoint>): BlockDocument | undefined {
+  const { value } = useDocument<BlocksDocument>('/blocks', 5_000)
+  return value?.blocks.find((block) => block.endpoint_id === id && block.tenant_id === tenantId)
 }
 
 interface BlockProps {
   readonly endpoint: Required<CommandEndpoint>
-  readonly block: BlockState
+  readonly block: BlockDocument | undefined
 }
 
 /**
@@ -53,36 +45,33 @@ export function EndpointBlock({ endpoint, block }: BlockProps): JSX.Element {
   const startBlock = async (): Promise<string> => {
     await api.call<BlockedDocument>('POST', path, { for: duration.value })
     await warnIfUnknownEndpoint(api, endpoint)
-    block.refresh()
-    return 'Blocked.'
+    return ''
   }
   const unblock = async (): Promise<string> => {
     await api.call('DELETE', path)
-    block.refresh()
-    return 'The endpoint’s agents will reconnect within 10 s.'
+    return ''
   }
-  if (block.value !== undefined) {
-    const { until, reason } = block.value
+  const subject = formatEndpoint(endpoint.id, endpoint.tenantId)
+  if (block !== undefined) {
+    const { until, reason } = block
     return (
       <div class="notice row">
         <p>
           An operator blocked this endpoint. Clients get 403 and agents are rejected. The block
           expires <TimeUntil time={until} />.{reason !== undefined && ` Reason: ${reason}`}
         </p>
-        <Action key="end" label="Unblock" run={unblock} />
+        <Action label="Unblock" question={`Unblock ${subject}?`} run={unblock}>
+          <p>Its agents and clients will be able to connect again.</p>
+        </Action>
       </div>
     )
   }
-  const confirmation = (
-    <>
-      Clients get 403 and agents are rejected for{' '}
-      <Select
-        label="Duration"
-        value={duration.value}
-        options={DURATIONS}
-        onChange={(selectedDuration) => (duration.value = selectedDuration)}
-      />
-    </>
+  return (
+    <Action label="Block" question={`Block ${subject}?`} run={startBlock}>
+      <p>
+        Clients get 403 and agents are rejected for{' '}
+        <DurationSelect duration={duration} options={DURATIONS} />
+      </p>
+    </Action>
   )
-  return <Action key="begin" label="Block" confirmation={confirmation} run={startBlock} />
 }

@@ -37,7 +37,7 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
   const { id, tenantId } = endpoint
   const tenantQuery = tenantId === '' ? '' : `tenant=${encodeURIComponent(tenantId)}`
   const detailPath = `/endpoints/${encodeURIComponent(id)}?${tenantQuery}`
-  const { value, failure, refresh } = useDocument<EndpointDetailDocument>(detailPath, 2_000)
+  const { value, failure } = useDocument<EndpointDetailDocument>(detailPath, 2_000)
   const health = useTraffic(endpoint).value?.health
   const { service, isLoaded } = useService(endpoint)
   const { value: services } = useServices({ via: id, tenant: tenantId })
@@ -51,7 +51,7 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
     (detail?.state !== 'online' && services?.services[0] !== undefined)
   const isPlainEndpoint = isLoaded && !service && !isNetwork
   const showsTraffic = health !== undefined || (isPlainEndpoint && !isNotFound)
-  const isUnregistered = isNotFound && isPlainEndpoint && block.value === undefined
+  const isUnregistered = isNotFound && isPlainEndpoint && block === undefined
   return (
     <>
       <header class="title">
@@ -95,7 +95,7 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
         <section>
           <h2>{service ? 'Network tunnels' : 'Tunnels'}</h2>
           <MissingNodes nodes={detail.missing_nodes} />
-          <TunnelTable tunnels={detail.connected} onChange={refresh} />
+          <TunnelTable tunnels={detail.connected} />
         </section>
       )}
     </>

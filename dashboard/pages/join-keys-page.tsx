@@ -11,6 +11,7 @@ import { SearchField } from '../parts/search-field.tsx'
 import { EmptyState, ErrorNotice, StatusIndicator } from '../parts/state.tsx'
 import { Age, TimeUntil } from '../parts/time.tsx'
 import { buildHref } from '../router.ts'
+import { formatEndpoint } from './access-parts.tsx'
 import { AddAgent } from './add-agent.tsx'
 
 type JoinKey = JoinKeysDocument['join_keys'][number]
@@ -22,7 +23,7 @@ type JoinKey = JoinKeysDocument['join_keys'][number]
 export function JoinKeysPage(): JSX.Element {
   const { router } = useApp()
   const searchQuery = router.route.value.query.get('q') ?? ''
-  const { value, failure, refresh } = useDocument<JoinKeysDocument>('/join-keys', 5_000)
+  const { value, failure } = useDocument<JoinKeysDocument>('/join-keys', 5_000)
   const keys = value && searchKeys(value.join_keys, searchQuery)
   return (
     <>
@@ -39,7 +40,7 @@ export function JoinKeysPage(): JSX.Element {
           onSearch={(text) => router.setQuery({ q: text, rows: undefined })}
         />
         <span class="actions">
-          <AddAgent onCreate={refresh} />
+          <AddAgent />
         </span>
       </header>
       <ErrorNotice failure={failure} />
@@ -48,7 +49,7 @@ export function JoinKeysPage(): JSX.Element {
           <p>A key is listed until it is deleted, or for a week after it has expired.</p>
         </EmptyState>
       )}
-      {keys !== undefined && keys.length > 0 && <KeyTable keys={keys} onChange={refresh} />}
+      {keys !== undefined && keys.length > 0 && <KeyTable keys={keys} />}
     </>
   )
 }
@@ -62,12 +63,11 @@ function searchKeys(keys: readonly JoinKey[], query: string): JoinKey[] {
   return find(parseSearch(query, (label) => find([toSearchText([label])]).length > 0))
 }
 
-function KeyTable({ keys, onChange }: { keys: readonly JoinKey[]; onChange: () => void }) {
+function KeyTable({ keys }: { keys: readonly JoinKey[] }) {
   const { api } = useApp()
   const rows = keys.slice(0, useRowLimit())
   const remove = async ({ id }: JoinKey): Promise<string> => {
     await api.call('DELETE', `/join-keys/${encodeURIComponent(id)}`)
-    onChange()
     return ''
   }
   const actionsColumn: Column<JoinKey> = {
@@ -76,12 +76,14 @@ function KeyTable({ keys, onChange }: { keys: readonly JoinKey[]; onChange: () =
       <span class="actions">
         <Action
           label="Delete"
-          confirmation={
-            'Machines will no longer be able to enroll with this ' +
-            'key. Enrolled agents are not affected.'
-          }
+          question={`Delete the join key for ${formatEndpoint(key.names, key.tenant_id)}?`}
           run={async () => remove(key)}
-        />
+        >
+          <p>
+            Machines will no longer be able to enroll with the key <code>{key.id}</code>. Enrolled
+            agents are not affected, and those that are waiting can still be approved.
+          </p>
+        </Action>
       </span>
     ),
   }

@@ -1,16 +1,19 @@
 import { useSignal } from '@preact/signals'
 import type { JSX } from 'preact'
-import type {
-  AgentDetailDocument,
-  ListedAgentDocument,
-} from '#server/features/agents/directory/agent-operations.ts'
+import type { ListedAgentDocument } from '#server/features/agents/directory/agent-operations.ts'
 import type { WriteResult } from '#server/state/records/record-backend.ts'
 import type { ApiClient } from '../api/api-client.ts'
 import { useApp, useCanWrite } from '../app.ts'
 import { isRepeatedClick } from '../parts/action.tsx'
-import { Dialog, DialogForm } from '../parts/dialog.tsx'
+import { DialogForm } from '../parts/dialog.tsx'
 import { pluralize } from '../parts/quantities.ts'
-import { type AgentChange, getAgentKey, buildAgentPath } from './agent-batch.ts'
+import {
+  type AgentChange,
+  getAgentKey,
+  buildAgentPath,
+  fetchSameEnrollment,
+} from './agent-batch.ts'
+import { AgentIdentities } from './agent-parts.tsx'
 import { type LabelRow, createLabelEdit, buildLabelRows } from './label-edit.ts'
 
 interface EditorProps {
@@ -21,7 +24,7 @@ interface EditorProps {
    * Applies the change to the agents. If the promise rejects, the dialog stays open and shows the
    * error.
    */
-  readonly save: (apply: AgentChange['apply']) => Promise<unknown> | undefined
+  readonly save: (apply: AgentChange['apply']) => Promise<unknown>
 }
 
 /**
@@ -34,22 +37,18 @@ export function canEditLabels({ state, enrollment }: ListedAgentDocument): boole
 
 /** A button and dialog for editing the server-side labels of one or more agents. */
 export function LabelEditor({ label, agents, save }: EditorProps): JSX.Element | null {
-  const isOpen = useSignal(false)
+  const { dialog } = useApp()
   if (!useCanWrite()) return null
   const [singleAgent] = agents.length === 1 ? agents : []
   const title =
     'Labels of ' + (singleAgent ? getAgentKey(singleAgent) : pluralize(agents.length, 'agent'))
+  const render = (close: () => void): JSX.Element => (
+    <LabelForm agents={agents} save={save} close={close} />
+  )
   return (
-    <>
-      <button type="button" onClick={() => (isOpen.value = true)}>
-        {label}
-      </button>
-      {isOpen.value && (
-        <Dialog title={title} onClose={() => (isOpen.value = false)}>
-          {(close) => <LabelForm agents={agents} save={save} close={close} />}
-        </Dialog>
-      )}
-    </>
+    <button type="button" onClick={() => (dialog.value = { title, render })}>
+      {label}
+    </button>
   )
 }
 
@@ -73,7 +72,7 @@ function LabelForm({ agents, save, close }: Omit<EditorProps, 'label'> & { close
     <DialogForm submitLabel="Save" onSubmit={submit} onCancel={close}>
       <p>
         {agents.length > 1 &&
-          'Changes apply to all selected agents; other labels are left unchanged. '}
+          'Changes apply to all agents listed below; other labels are left unchanged. '}
         These labels override the labels that an agent reports.
       </p>
       <div class="label-rows">
@@ -86,6 +85,7 @@ function LabelForm({ agents, save, close }: Omit<EditorProps, 'label'> & { close
           />
         ))}
       </div>
+      {agents.length > 1 && <AgentIdentities agents={agents} />}
     </DialogForm>
   )
 }
@@ -141,8 +141,6 @@ async function applyLabelEdit(
   agent: ListedAgentDocument,
   edit: NonNullable<ReturnType<typeof createLabelEdit>>,
 ): Promise<WriteResult> {
-  const { enrollment } = await api.call<AgentDetailDocument>('GET', buildAgentPath(agent))
-  if (enrollment?.labels === undefined)
-    throw new Error('the node did not report the agent’s labels')
-  return api.call('PATCH', buildAgentPath(agent), { labels: edit(enrollment.labels) })
+  const { labels } = await fetchSameEnrollment(api, agent)
+  return api.call('PATCH', buildAgentPath(agent), { labels: edit(labels) })
 }

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
 import type { NodeDocument, NodeReport } from '#server/features/nodes/cluster-operations.ts'
-import type { DrainDocument, RebalanceDocument } from '#server/features/nodes/node-actions.ts'
+import type { RebalanceDocument } from '#server/features/nodes/node-actions.ts'
 import { compareNaturally } from '#std/natural-order.ts'
 import { formatBytes } from '#std/format-bytes.ts'
 import { useApp, useDocument } from '../app.ts'
@@ -14,10 +14,7 @@ import { findNodeStatusMismatches } from './disagreements.ts'
 
 /** Shows a card for each node with its statistics and admin actions. */
 export function NodesPage(): JSX.Element {
-  const { value, failure, refresh } = useDocument<{ nodes: readonly NodeDocument[] }>(
-    '/nodes',
-    1_000,
-  )
+  const { value, failure } = useDocument<{ nodes: readonly NodeDocument[] }>('/nodes', 1_000)
   const nodes = value?.nodes ?? []
   const sortedNodes = nodes.toSorted((a, b) => compareNaturally(a.id, b.id))
   const currentNodes = sortedNodes.filter(({ status }) => status !== 'left')
@@ -33,12 +30,7 @@ export function NodesPage(): JSX.Element {
       ))}
       <div class="cards">
         {currentNodes.map((node) => (
-          <NodeCard
-            key={node.id}
-            node={node}
-            isOnlyNode={currentNodes.length === 1}
-            onChange={refresh}
-          />
+          <NodeCard key={node.id} node={node} isOnlyNode={currentNodes.length === 1} />
         ))}
       </div>
       {departedNodes.length > 0 && (
@@ -54,11 +46,9 @@ export function NodesPage(): JSX.Element {
 interface CardProps {
   readonly node: NodeDocument
   readonly isOnlyNode: boolean
-  /** Called after an admin action on the node. */
-  readonly onChange: () => void
 }
 
-function NodeCard({ node, isOnlyNode, onChange }: CardProps): JSX.Element {
+function NodeCard({ node, isOnlyNode }: CardProps): JSX.Element {
   const { id, status, report, error } = node
   const { tone, label } = describeNodeState(node)
   return (
@@ -87,12 +77,7 @@ function NodeCard({ node, isOnlyNode, onChange }: CardProps): JSX.Element {
         </>
       )}
       {status === 'active' && (
-        <NodeActions
-          id={id}
-          isDraining={report?.draining === true}
-          isOnlyNode={isOnlyNode}
-          onChange={onChange}
-        />
+        <NodeActions id={id} isDraining={report?.draining === true} isOnlyNode={isOnlyNode} />
       )}
     </section>
   )
@@ -131,31 +116,22 @@ interface ActionsProps {
   readonly id: string
   readonly isDraining: boolean
   readonly isOnlyNode: boolean
-  readonly onChange: () => void
 }
 
-function NodeActions({ id, isDraining, isOnlyNode, onChange }: ActionsProps): JSX.Element {
+function NodeActions({ id, isDraining, isOnlyNode }: ActionsProps): JSX.Element {
   const { api } = useApp()
   const nodePath = `/nodes/${encodeURIComponent(id)}`
-  const drain = async (): Promise<string> => {
-    const { tunnels } = await api.call<DrainDocument>('POST', `${nodePath}/drain`)
-    onChange()
-    return `Draining ${pluralize(tunnels, 'tunnel')}.`
-  }
-  const undrain = async (): Promise<string> => {
-    await api.call<DrainDocument>('DELETE', `${nodePath}/drain`)
-    onChange()
-    return 'The node is accepting requests and tunnels again.'
-  }
+  const drain = async (): Promise<string> => api.call('POST', `${nodePath}/drain`).then(() => '')
+  const undrain = async (): Promise<string> =>
+    api.call('DELETE', `${nodePath}/drain`).then(() => '')
   const rebalance = async (): Promise<string> => {
     const { moving: movingCount } = await api.call<RebalanceDocument>(
       'POST',
       `${nodePath}/rebalance`,
     )
-    onChange()
     return movingCount === 0
-      ? 'Nothing to rebalance: the node has no more tunnels than average.'
-      : `Moving ${pluralize(movingCount, 'tunnel')}.`
+      ? 'Nothing was moved: the node had no more tunnels than average.'
+      : `Asked ${pluralize(movingCount, 'tunnel')} to move.`
   }
   // The drain and undrain buttons share a key, so that focus is kept when one replaces the other.
   if (isDraining) {
@@ -172,7 +148,9 @@ function NodeActions({ id, isDraining, isOnlyNode, onChange }: ActionsProps): JS
       `traffic to ${id}. No requests will fail.`
   return (
     <footer>
-      <Action key="drain" label="Drain" confirmation={confirmation} run={drain} />
+      <Action key="drain" label="Drain" question={`Drain ${id}?`} run={drain}>
+        <p>{confirmation}</p>
+      </Action>
       {!isOnlyNode && <Action key="rebalance" label="Rebalance" run={rebalance} />}
     </footer>
   )

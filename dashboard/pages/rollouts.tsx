@@ -34,12 +34,12 @@ const REASONS = {
 
 /** Lists each group's rollout and its progress, and the devices that need attention. */
 export function Rollouts(): JSX.Element {
-  const { value, failure, refresh } = useDocument<RolloutListDocument>('/rollouts', 5_000)
+  const { value, failure } = useDocument<RolloutListDocument>('/rollouts', 5_000)
   const { rollouts = [], attention = [] } = value ?? {}
   const actions: Column<RolloutDocument> = {
     title: 'Actions',
     isNumber: true,
-    cell: (rollout) => <PauseButton rollout={rollout} onChange={refresh} />,
+    cell: (rollout) => <PauseButton rollout={rollout} />,
   }
   const columns = useCanWrite() ? [...COLUMNS, actions] : COLUMNS
   return (
@@ -91,10 +91,7 @@ function RolloutHealth({
   )
 }
 
-function PauseButton(props: {
-  readonly rollout: RolloutDocument
-  readonly onChange: () => void
-}): JSX.Element | null {
+function PauseButton(props: { readonly rollout: RolloutDocument }): JSX.Element | null {
   const { api } = useApp()
   const { group, version, state, health } = props.rollout
   // A pause does not affect a rollback.
@@ -103,16 +100,17 @@ function PauseButton(props: {
   const run = async (): Promise<string> => {
     const path = `/rollouts/${encodeURIComponent(group)}/${isPaused ? 'resume' : 'pause'}`
     await api.call('POST', path)
-    props.onChange()
-    return isPaused ? 'Resumed.' : 'Paused.'
+    return ''
   }
   return (
     <span class="actions">
       <Action
         label={isPaused ? 'Resume' : 'Pause'}
-        confirmation={isPaused ? `Selected devices will update to ${version}.` : undefined}
+        question={isPaused ? `Resume the rollout of ${group}?` : undefined}
         run={run}
-      />
+      >
+        <p>Selected devices will update to {version}.</p>
+      </Action>
     </span>
   )
 }

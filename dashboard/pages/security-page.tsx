@@ -23,11 +23,8 @@ import {
 
 /** The security page: port access, certificates, bans, blocks, revocations and rejections. */
 export function SecurityPage(): JSX.Element {
-  const { value: limits, failure, refresh } = useDocument<LimitsDocument>('/limits', 3_000)
-  const { value: acme, refresh: refreshAcme } = useDocument<CertificatesDocument>(
-    '/certificates',
-    5_000,
-  )
+  const { value: limits, failure } = useDocument<LimitsDocument>('/limits', 3_000)
+  const { value: acme } = useDocument<CertificatesDocument>('/certificates', 5_000)
   const hasAcme = acme?.directory !== undefined
   return (
     <>
@@ -40,13 +37,13 @@ export function SecurityPage(): JSX.Element {
             <Ports limits={limits} />
             {(!hasAcme || listCertificates(limits).length > 0) && <Certificates limits={limits} />}
             <KeySets limits={limits} />
-            <Bans limits={limits} onChange={refresh} />
+            <Bans limits={limits} />
             <Blocks />
             <Revocations />
             <Totals title="Rejected as unauthorized" totals={sumRefusals(limits)} />
             <Totals title="Limits exceeded" totals={sumExceededLimits(limits)} />
           </div>
-          {hasAcme && <AutomaticCertificates status={acme} onChange={refreshAcme} />}
+          {hasAcme && <AutomaticCertificates status={acme} />}
         </>
       )}
     </>
@@ -139,12 +136,11 @@ function KeySets({ limits }: LimitsProps): JSX.Element {
   )
 }
 
-function Bans({ limits, onChange }: LimitsProps & { readonly onChange: () => void }): JSX.Element {
+function Bans({ limits }: LimitsProps): JSX.Element {
   const { api } = useApp()
   const unban = async (address: string): Promise<string> => {
     const path = `/bans/${encodeURIComponent(address)}`
     const { missing_nodes: missingNodes } = await api.call<UnbannedDocument>('DELETE', path)
-    onChange()
     return missingNodes.length === 0
       ? 'Unbanned.'
       : `${pluralize(missingNodes.length, 'node')} did not respond.`
@@ -159,7 +155,9 @@ function Bans({ limits, onChange }: LimitsProps & { readonly onChange: () => voi
               {port} port on {nodes.join(', ')}, expires <TimeUntil time={until} />
             </span>
           </span>
-          <Action label="Unban" run={async () => unban(address)} />
+          <Action label="Unban" question={`Unban ${address}?`} run={async () => unban(address)}>
+            <p>Clients at this address will be able to connect again.</p>
+          </Action>
         </li>
       ))}
     </ListSection>
@@ -187,11 +185,10 @@ function Blocks(): JSX.Element {
 
 function Revocations(): JSX.Element {
   const { api } = useApp()
-  const { value, refresh } = useDocument<RevocationsDocument>('/tokens/revocations', 5_000)
+  const { value } = useDocument<RevocationsDocument>('/tokens/revocations', 5_000)
   const restore = async (id: string): Promise<string> => {
     await api.call('DELETE', `/tokens/revocations/${encodeURIComponent(id)}`)
-    refresh()
-    return 'The tokens are valid again.'
+    return ''
   }
   return (
     <ListSection title="Revoked tokens" emptyText="No tokens are revoked.">
@@ -205,9 +202,11 @@ function Revocations(): JSX.Element {
           </span>
           <Action
             label="Restore"
-            confirmation="Clients and agents with these tokens will be able to connect again."
+            question={`Restore the tokens ${id}?`}
             run={async () => restore(id)}
-          />
+          >
+            <p>Clients and agents with these tokens will be able to connect again.</p>
+          </Action>
         </li>
       ))}
     </ListSection>

@@ -7,14 +7,16 @@ import {
   type AgentBatch,
   type AgentChange,
   getAgentKey,
-  buildAgentPath,
-  buildApprovalPath,
+  approveAgent,
+  getSelectionKey,
+  removeAgent,
 } from './agent-batch.ts'
+import { AgentIdentities, APPROVAL_NOTE, REMOVAL_NOTE } from './agent-parts.tsx'
 import { LabelEditor, canEditLabels } from './label-editor.tsx'
 
 interface BatchProps {
   readonly batch: AgentBatch
-  /** The enrolled agents shown on the page. Bulk actions never affect rows that aren't shown. */
+  /** The enrolled agents shown on the page. */
   readonly agents: readonly ListedAgentDocument[]
 }
 
@@ -38,113 +40,88 @@ export function SelectionCheckbox({
 }
 
 /** The bulk action bar. Each button shows how many of the selected agents it applies to. */
-export function SelectedAgents(props: BatchProps & { readonly onChange: () => void }): JSX.Element {
-  const { api } = useApp()
-  const { batch, agents, onChange } = props
-  const selectedAgents = agents.filter((agent) => batch.isSelected(agent))
-  const pendingAgents = selectedAgents.filter(({ state }) => state === 'pending')
-  const removable = selectedAgents.filter(({ state }) => state !== 'removed')
+export function SelectedAgents(
+  props: BatchProps & { readonly unlistedCount: number },
+): JSX.Element {
+  const { api, documents } = useApp()
+  const { batch, agents, unlistedCount } = props
+  const selectedAgents = batch.getSelected(agents)
   const labelableAgents = selectedAgents.filter(canEditLabels)
-  const run = async (targets: readonly ListedAgentDocument[], change: AgentChange) => {
-    await batch.run(targets, change)
-    onChange()
+  // The dialog closes at once, and the page shows the progress.
+  const start = (change: AgentChange): string => {
+    void batch.run(selectedAgents, change).then(() => documents.refresh())
     return ''
   }
-  const createChange = (
-    verb: string,
-    buildPath: (agent: ListedAgentDocument) => string,
-  ): AgentChange => ({
-    verb,
-    apply: async (agent) => api.call('POST', buildPath(agent)),
-  })
+  const renderAction = (label: string, note: string, change: AgentChange): JSX.Element | null => {
+    const targets = selectedAgents.filter(change.appliesTo)
+    if (targets.length === 0) return null
+    return (
+      <Action
+        label={`${label} ${formatCount(targets.length)}`}
+        question={`${label} ${pluralize(targets.length, 'agent')}?`}
+        run={async () => start(change)}
+      >
+        <AgentIdentities agents={targets} />
+        <p>{note}</p>
+      </Action>
+    )
+  }
   return (
     <div class="tools chosen" role="group" aria-label="Selected agents">
       <strong>{formatCount(selectedAgents.length)} selected</strong>
-      {selectedAgents.length < agents.length && (
+      {!agents.every((agent) => batch.isSelected(agent)) ? (
         <button type="button" class="link" onClick={() => batch.setSelected(agents, true)}>
           Select all {formatCount(agents.length)} shown
         </button>
+      ) : (
+        unlistedCount > 0 && (
+          <span class="label">
+            {pluralize(unlistedCount, 'more match is', 'more matches are')} not shown.
+          </span>
+        )
       )}
       <button type="button" class="link" onClick={() => batch.clearSelection()}>
         Clear selection
       </button>
       {!batch.isRunning.value && (
         <span class="actions">
-          {pendingAgents.length > 0 && (
-            <Action
-              label={`Approve ${formatCount(pendingAgents.length)}`}
-              confirmation={
-                `Allow ${formatAgentNames(pendingAgents)} to ` +
-                `connect?${formatFingerprintWarning(pendingAgents)}`
-              }
-              run={async () => run(pendingAgents, createChange('Approved', buildApprovalPath))}
-            />
-          )}
+          {renderAction('Approve', APPROVAL_NOTE, {
+            verb: 'Approved',
+            appliesTo: ({ state }) => state === 'pending',
+            apply: async (agent) => approveAgent(api, agent),
+          })}
           {labelableAgents.length > 0 && (
             <LabelEditor
               label={`Label ${formatCount(labelableAgents.length)}`}
               agents={labelableAgents}
-              save={(apply) => void run(labelableAgents, { verb: 'Labelled', apply })}
+              save={async (apply) => start({ verb: 'Labelled', appliesTo: canEditLabels, apply })}
             />
           )}
-          {removable.length > 0 && (
-            <Action
-              label={`Remove ${formatCount(removable.length)}`}
-              confirmation={`Disconnect ${formatAgentNames(removable)} and reject new tunnels?`}
-              run={async () =>
-                run(
-                  removable,
-                  createChange('Removed', (agent) => buildAgentPath(agent, '/remove')),
-                )
-              }
-            />
-          )}
+          {renderAction('Remove', REMOVAL_NOTE, {
+            verb: 'Removed',
+            appliesTo: ({ state }) => state !== 'removed',
+            apply: async (agent) => removeAgent(api, agent),
+          })}
         </span>
       )}
     </div>
   )
 }
 
-/**
- * Returns a prompt to verify key fingerprints if any of the agents is re-enrolling or requests an
- * endpoint that someone else has served. Anyone can claim to be a previously enrolled agent, so
- * these agents must not be approved unnoticed in a batch of new ones.
- */
-function formatFingerprintWarning(pendingAgents: readonly ListedAgentDocument[]): string {
-  const unverifiedAgents = pendingAgents.filter(({ enrollment }) => {
-    return (enrollment?.cause ?? 'new') !== 'new' || enrollment?.contested !== undefined
-  })
-  return unverifiedAgents.length === 0
-    ? ''
-    : ` First verify the key fingerprint of ${formatAgentNames(unverifiedAgents)}.`
-}
-
-const NAMES_MAX = 3
-
-function formatAgentNames(agents: readonly ListedAgentDocument[]): string {
-  const names = agents.slice(0, NAMES_MAX).map(getAgentKey)
-  if (agents.length > NAMES_MAX) names.push(`${formatCount(agents.length - NAMES_MAX)} more`)
-  return new Intl.ListFormat('en-GB').format(names)
-}
-
-/** Shows the progress of a bulk action and lists the agents for which it failed. */
+/** Shows the progress of a bulk action and lists the agents that it did not change. */
 export function BatchStatus({ batch }: Pick<BatchProps, 'batch'>): JSX.Element {
   const report = batch.report.value
   if (report === undefined) return <div role="status" />
-  const { verb, total, succeeded, failures, skipped } = report
+  const { verb, total, succeeded, failures } = report
   const partialPrefix = succeeded < total ? `${formatCount(succeeded)} of ` : ''
   return (
     <div role="status" class={failures.length > 0 ? 'notice report' : 'notice report plain'}>
       <p class="row">
-        <span>
-          <strong>
-            {verb} {partialPrefix}
-            {pluralize(total, 'agent')}
-            {batch.isRunning.value ? '…' : '.'}
-          </strong>
-          {failures.length > 0 && ` ${formatCount(failures.length)} failed.`}
-          {skipped > 0 && ` Skipped ${formatCount(skipped)} because the node stopped responding.`}
-        </span>
+        <strong>
+          {verb} {partialPrefix}
+          {pluralize(total, 'agent')}
+          {batch.isRunning.value ? '…' : '.'}
+        </strong>
         {!batch.isRunning.value && (
           <button type="button" class="link" onClick={() => (batch.report.value = undefined)}>
             Dismiss
@@ -154,7 +131,7 @@ export function BatchStatus({ batch }: Pick<BatchProps, 'batch'>): JSX.Element {
       {failures.length > 0 && (
         <ul tabIndex={0} aria-label="Failures">
           {failures.map(({ agent, reason }) => (
-            <li key={getAgentKey(agent)}>
+            <li key={getSelectionKey(agent)}>
               <span class="name">{getAgentKey(agent)}</span>: {reason}
             </li>
           ))}

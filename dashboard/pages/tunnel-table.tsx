@@ -10,20 +10,14 @@ import { DataTable, type Column } from '../parts/data-table.tsx'
 import { pluralize, formatCount, formatLatency } from '../parts/quantities.ts'
 import { Age, TimeUntil } from '../parts/time.tsx'
 
-interface TunnelTableProps {
-  readonly tunnels: readonly TunnelDocument[]
-  /** Called after a tunnel was told to disconnect. */
-  readonly onChange: () => void
-}
-
 /** A table of tunnels and the agents that opened them. */
-export function TunnelTable({ tunnels, onChange }: TunnelTableProps): JSX.Element {
+export function TunnelTable({ tunnels }: { tunnels: readonly TunnelDocument[] }): JSX.Element {
   if (tunnels.length === 0) {
     return <p class="label">No agent is connected.</p>
   }
   const actionColumn: Column<TunnelDocument> = {
     title: '',
-    cell: (tunnel) => <DisconnectButton tunnel={tunnel} onChange={onChange} />,
+    cell: (tunnel) => <DisconnectButton tunnel={tunnel} />,
   }
   const hasTokens = tunnels.some((tunnel) => tunnel.token_key_fingerprint !== undefined)
   return (
@@ -104,13 +98,12 @@ function AgentName({ agent }: Pick<TunnelDocument, 'agent'>): JSX.Element {
   )
 }
 
-function DisconnectButton(props: { tunnel: TunnelDocument; onChange: () => void }): JSX.Element {
+function DisconnectButton(props: { tunnel: TunnelDocument }): JSX.Element {
   const { api } = useApp()
   const { id, moving: isMoving, silent } = props.tunnel
   const run = async (): Promise<string> => {
     const path = `/tunnels/${encodeURIComponent(id)}/disconnect`
     const { in_flight: count } = await api.call<DisconnectedDocument>('POST', path)
-    props.onChange()
     if (silent === true) return 'The tunnel was closed.'
     return count === 0
       ? 'The agent is replacing the tunnel.'

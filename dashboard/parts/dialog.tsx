@@ -2,13 +2,13 @@ import { useSignal } from '@preact/signals'
 import type { ComponentChildren, JSX } from 'preact'
 import { useEffect, useId, useRef } from 'preact/hooks'
 import { describeFailure } from '../api/api-client.ts'
+import { type DialogContent, useApp } from '../app.ts'
 import { toSentence } from './state.tsx'
 
 interface DialogProps {
   readonly title: string
   readonly onClose: () => void
-  /** Renders the content. Calling `close` closes the dialog and restores the previous focus. */
-  readonly children: (close: () => void) => ComponentChildren
+  readonly children: DialogContent['render']
 }
 
 /** A modal dialog that is open for as long as it is mounted. */
@@ -24,6 +24,17 @@ export function Dialog({ title, onClose, children }: DialogProps): JSX.Element {
   )
 }
 
+/** Shows the app's open dialog. */
+export function DialogHost(): JSX.Element | null {
+  const { dialog } = useApp()
+  if (dialog.value === undefined) return null
+  return (
+    <Dialog title={dialog.value.title} onClose={() => (dialog.value = undefined)}>
+      {dialog.value.render}
+    </Dialog>
+  )
+}
+
 interface FormProps {
   /** The text of the submit button. */
   readonly submitLabel: string
@@ -31,12 +42,15 @@ interface FormProps {
   readonly onSubmit: (form: FormData) => Promise<void>
   /** Submits once without user input, for a form whose first step is a preview. */
   readonly submitsOnOpen?: boolean
+  /** Puts the focus on the submit button, for a question that needs no input. */
+  readonly isQuestion?: boolean
   readonly onCancel: () => void
   readonly children: ComponentChildren
 }
 
 export function DialogForm(props: FormProps): JSX.Element {
   const { submitLabel, onSubmit, onCancel, children } = props
+  const { documents } = useApp()
   const element = useRef<HTMLFormElement>(null)
   const submitsOnOpen = useRef(props.submitsOnOpen)
   useEffect(() => {
@@ -54,6 +68,8 @@ export function DialogForm(props: FormProps): JSX.Element {
       failure.value = toSentence(describeFailure(error))
     }
     isSending.value = false
+    // Also after a failure, which may mean that the page is out of date.
+    documents.refresh()
   }
   return (
     <form
@@ -62,6 +78,8 @@ export function DialogForm(props: FormProps): JSX.Element {
         event.preventDefault()
         void submit(event.currentTarget)
       }}
+      // A request that was sent cannot be cancelled, so the dialog stays until its result arrives.
+      onKeyDown={(event) => event.key === 'Escape' && isSending.value && event.preventDefault()}
     >
       {children}
       {failure.value !== '' && (
@@ -70,12 +88,13 @@ export function DialogForm(props: FormProps): JSX.Element {
         </p>
       )}
       <div class="actions">
-        <button type="button" onClick={onCancel}>
+        <button type="button" disabled={isSending.value} onClick={onCancel}>
           Cancel
         </button>
         <button
           type="submit"
           class="strong"
+          autofocus={props.isQuestion === true}
           aria-disabled={isSending.value}
           // A double click on "Preview" must not also save.
           onClick={(event) => event.detail > 1 && event.preventDefault()}

@@ -1,3 +1,4 @@
+import type { Signal } from '@preact/signals'
 import type { JSX } from 'preact'
 
 export interface SelectProps<Value extends string> {
@@ -24,6 +25,15 @@ export function Select<Value extends string>(props: SelectProps<Value>): JSX.Ele
       ))}
     </select>
   )
+}
+
+/** Reads its value from a signal, so it also works in a question, which is rendered only once. */
+export function DurationSelect<Value extends string>({
+  duration,
+  options,
+}: Pick<SelectProps<Value>, 'options'> & { readonly duration: Signal<Value> }): JSX.Element {
+  const onChange = (value: Value): void => void (duration.value = value)
+  return <Select label="Duration" value={duration.value} options={options} onChange={onChange} />
 }
 
 /**

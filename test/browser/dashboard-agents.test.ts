@@ -2,7 +2,7 @@ import { resolve } from 'node:path'
 import { expect, test } from 'vitest'
 import { ApiClient } from '../support/admin/api-client.ts'
 import { whyNoChromium } from '../support/pages/browser.ts'
-import { openDashboard } from '../support/pages/dashboard-page.ts'
+import { confirm, openDashboard } from '../support/pages/dashboard-page.ts'
 import { enrollAt, makeJoinKey, startEnrollingNode } from '../support/piko/enrollment.ts'
 import { WAIT_TIMEOUT_MS } from '../support/runner/eventually.ts'
 import { startServer } from '../support/piko/piko.ts'
@@ -19,8 +19,10 @@ skipTestsIf(whyNoChromium())
 
 const HOSTILE = `<img src=x onerror="document.title='taken over'">/?#`
 
-async function openAgents({ addresses }) {
-  const dashboard = await openDashboard(`http://127.0.0.1:${addresses.admin.port}/ui/#/agents`)
+async function openAgents({ addresses }, query = '') {
+  const dashboard = await openDashboard(
+    `http://127.0.0.1:${addresses.admin.port}/ui/#/agents${query}`,
+  )
   dashboard.page.setDefaultTimeout(WAIT_TIMEOUT_MS)
   return dashboard
 }
@@ -51,7 +53,7 @@ test('an agent is enrolled with the command shown on the page, then approved and
   await page.getByText('piko_join_').waitFor({ state: 'detached' })
 
   const row = page.locator('tbody tr')
-  await button('Approve').click()
+  await confirm(page, 'Approve')
   await row.getByText('Online').waitFor()
   expect(await row.innerText()).toMatch(/fleet=pumps\s+site=north 1[^]*127\.0\.0\.1[^]*pump-1/)
   await page.emulateMedia({ colorScheme: 'dark' })
@@ -64,8 +66,7 @@ test('an agent is enrolled with the command shown on the page, then approved and
   await agent.line(/removed/)
   await row.getByRole('link', { name: 'pump-1' }).first().click()
   await page.getByText('pump-1, pump-1--*').waitFor()
-  await button('Clear').click()
-  await button('Clear').click()
+  await confirm(page, 'Clear')
   await page.getByText('Agent not found.').waitFor()
   expect(dashboard.faults).toEqual([])
 })
@@ -169,8 +170,10 @@ test('agents can be approved and removed in bulk, and each failure is listed', a
     await route.continue()
   })
   await button('Approve 3').click()
-  await page.getByText('Allow pump-2, pump-9 and pump-10 to connect?').waitFor()
-  await button('Approve 3').click()
+  const dialog = page.getByRole('dialog', { name: 'Approve 3 agents?' })
+  await dialog.waitFor()
+  expect(await dialog.locator('.name').allInnerTexts()).toEqual(['pump-2', 'pump-9', 'pump-10'])
+  await dialog.getByRole('button', { name: 'Approve 3' }).click()
   await page.getByText('Approved 2 of 3 agents.').waitFor()
   expect(await page.getByLabel('Failures').innerText()).toMatch(/^pump-9: pump-9 has been revoked/)
   expect(await statesOf(node)).toEqual(['gone', 'removed', 'gone'])
@@ -183,8 +186,7 @@ test('agents can be approved and removed in bulk, and each failure is listed', a
   await page.getByRole('searchbox').fill('pump-10')
   await button('All 1').waitFor()
   await page.getByLabel('Select all shown').check()
-  await button('Remove 1').click()
-  await button('Remove 1').click()
+  await confirm(page, 'Remove 1')
   await page.getByText('Removed 1 agent.').waitFor()
   expect(await statesOf(node)).toEqual(['gone', 'removed', 'removed'])
   expect(dashboard.faults).toEqual([])
@@ -204,12 +206,13 @@ test('the second click of a double click approves, confirms and removes nothing'
   const button = (name: string) => page.getByRole('button', { name, exact: true })
   const writes = []
   page.on('request', (request) => request.method() === 'POST' && writes.push(request.url()))
-  await button('Approve').first().click()
+  await confirm(page, 'Approve')
   await expect.poll(async () => button('Approve').count()).toBe(2)
   await repeatClick(page, button('Approve').first())
+  expect(await page.getByRole('dialog').count()).toBe(0)
 
   await button('Remove').first().click()
-  await repeatClick(page, page.locator('.asking .strong'))
+  await repeatClick(page, page.locator('dialog .strong'))
   await button('Cancel').click()
 
   await page.locator('a.name', { hasText: 'pump-1' }).click()
@@ -229,10 +232,14 @@ test('a bulk action on agents stops when the node stops responding', async () =>
   const { page } = await openAgents(node)
   await page.route('**/approve*', async (route) => route.abort())
   await page.getByLabel('Select all shown').check()
-  await page.getByRole('button', { name: 'Approve 6' }).click()
-  await page.getByRole('button', { name: 'Approve 6' }).click()
-  await page.getByText('4 failed. Skipped 2 because the node stopped responding.').waitFor()
+  await confirm(page, 'Approve 6')
   await page.getByRole('button', { name: 'Dismiss' }).waitFor()
+  expect(await page.getByLabel('Failures').locator('li').allInnerTexts()).toEqual([
+    ...[1, 2, 3, 4].map(
+      (n) => `pump-${n}: the node is not responding; the change may have been applied`,
+    ),
+    ...[5, 6].map((n) => `pump-${n}: skipped, because the node stopped responding`),
+  ])
   expect(await page.getByLabel('Select all shown').isChecked()).toBe(true)
 })
 
@@ -248,8 +255,7 @@ test('join keys are listed with their use count, and a deleted key can no longer
   await page.getByRole('link', { name: `note=${HOSTILE}` }).click()
   await page.getByText('Used up').waitFor({ state: 'detached' })
   await page.getByRole('row', { name: /Valid .* 0 of 5/ }).waitFor()
-  await page.getByRole('button', { name: 'Delete' }).click()
-  await page.getByRole('button', { name: 'Delete' }).click()
+  await confirm(page, 'Delete')
   await page.getByText('No matching join keys.').waitFor()
   await expect(enrollAt(node.url, 'valve-1', key)()).rejects.toThrow('join key')
   expect(dashboard.faults).toEqual([])
@@ -333,8 +339,8 @@ test('the page shows the same key fingerprint that a pending agent logs, and app
     await ask()
     await route.continue()
   })
-  await row.getByRole('button', { name: 'Approve' }).click()
-  await row.getByText('fingerprint does not match').waitFor()
+  await confirm(page, 'Approve')
+  await page.getByRole('dialog').getByText('fingerprint does not match').waitFor()
   expect(await statesOf(node)).toEqual(['pending'])
 })
 
@@ -367,4 +373,80 @@ test('a click on a label lists only the agents, endpoints and join keys with tha
       expect(new Set((await piko(command, search)).match(/pump-\d/g))).toEqual(new Set(['pump-1']))
   }
   expect(await piko('device', enrollment.key_fingerprint)).toMatch(/^NAME.*\npump-1 .*\n$/)
+})
+
+test('a question names its agent, and keeps the agent and its place when the list changes', async () => {
+  const node = await startEnrollingNode()
+  await node.api.get('createTenant', { body: { id: 'acme' } })
+  await enrollWaiting(node, ['pump-5'], { tenant: 'acme' })
+  const [{ enrollment }] = (await node.api.get('listAgents')).agents
+  const dashboard = await openAgents(node)
+  const { page } = dashboard
+  const button = (name: string) => page.getByRole('button', { name, exact: true })
+  await button('Approve').click()
+  const dialog = page.getByRole('dialog', { name: 'Approve pump-5 of acme?' })
+  expect(await dialog.textContent()).toContain(enrollment.key_fingerprint)
+  const place = await dialog.boundingBox()
+  await enrollWaiting(node, ['pump-1'])
+  await page.locator('tbody').getByText('pump-1').waitFor()
+  expect(await dialog.boundingBox()).toEqual(place)
+  expect(await dashboard.findAccessibilityFaults()).toEqual([])
+  await dialog.getByRole('button', { name: 'Approve' }).click()
+  await dialog.waitFor({ state: 'detached' })
+  expect(await statesOf(node)).toEqual(['pending', 'gone'])
+
+  // A held key opens the question, and does not answer it.
+  await button('Remove').first().focus()
+  await page.keyboard.down('Enter')
+  await page.locator('dialog :focus').waitFor()
+  for (let i = 0; i < 5; i++) await page.keyboard.down('Enter')
+  await page.keyboard.up('Enter')
+  expect(await statesOf(node)).toEqual(['pending', 'gone'])
+
+  // Another machine takes over the name while the question is open.
+  await node.api.get('clearAgent', { params: { name: 'pump-1' } })
+  await enrollWaiting(node, ['pump-1'])
+  await page.keyboard.press('Enter')
+  await page.getByRole('alert').getByText('another key pair now has this name').waitFor()
+  expect(await statesOf(node)).toEqual(['pending', 'gone'])
+})
+
+test('a bulk action lists every agent, and reports those that it skipped', async () => {
+  const node = await startEnrollingNode()
+  const names = [1, 2, 3, 4, 5, 6, 7].map((number) => `pump-${number}`)
+  await enrollWaiting(node, names)
+  await node.api.get('removeAgent', { params: { name: 'pump-6' } })
+  const { page } = await openAgents(node, '?rows=6')
+  await page.getByLabel('Select all shown').check()
+  await page.getByText('1 more match is not shown.').waitFor()
+  await page.getByRole('button', { name: 'Remove 5' }).click()
+  const dialog = page.getByRole('dialog')
+  await dialog.waitFor()
+  expect(await dialog.locator('.name').allInnerTexts()).toEqual(names.slice(0, 5))
+  await dialog.getByRole('button', { name: 'Remove 5' }).click()
+  await page.getByText('Removed 5 of 6 agents.').waitFor()
+  expect(await page.getByLabel('Failures').innerText()).toMatch(/^pump-6: skipped/)
+  expect((await statesOf(node)).at(-1)).toBe('pending')
+})
+
+test('a selected agent is labelled even if it leaves the list while the editor is open', async () => {
+  const node = await startEnrollingNode()
+  const connect = async (name, site) => {
+    const token = enrollAt(node.url, name, await makeJoinKey(node, { labels: { site } }))
+    return listenOn(name, { url: node.url, token })
+  }
+  const listeners = [await connect('pump-1', 'north'), await connect('pump-2', 'south')]
+  const { page } = await openAgents(node, '?state=online')
+  await page.getByLabel('Select all shown').check()
+  await page.getByRole('button', { name: 'Label 2' }).click()
+  await page.getByLabel('New label', { exact: true }).fill('tier')
+  await page.getByLabel('Value of tier').fill('a')
+  await listeners[1].close()
+  await expect.poll(async () => page.locator('tbody tr').count()).toBe(1)
+  await page.keyboard.press('Enter')
+  await page.getByText('Labelled 2 agents.').waitFor()
+  expect((await node.api.get('listAgents')).agents.map(({ labels }) => labels)).toEqual([
+    { site: 'north', tier: 'a' },
+    { site: 'south', tier: 'a' },
+  ])
 })

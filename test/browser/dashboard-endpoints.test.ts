@@ -3,7 +3,7 @@ import { freePorts } from '../../benchmarks/free-ports.ts'
 import { ApiClient } from '../support/admin/api-client.ts'
 import { whyNoChromium } from '../support/pages/browser.ts'
 import { startNodeWithEndpoints } from '../support/piko/node-with-endpoints.ts'
-import { openDashboard } from '../support/pages/dashboard-page.ts'
+import { confirm, openDashboard } from '../support/pages/dashboard-page.ts'
 import { send } from '../support/http/http-client.ts'
 import { HttpService } from '../support/http/http-service.ts'
 import { ENDPOINT, startAgent, startNetworkAgent, startServer } from '../support/piko/piko.ts'
@@ -61,11 +61,11 @@ test('the endpoint page can disconnect a tunnel, and block and unblock the endpo
 
   await page.getByRole('button', { name: 'Block' }).click()
   await page.getByLabel('Duration').selectOption('a day')
-  await page.getByRole('button', { name: 'Block' }).click()
+  await page.getByRole('dialog').getByRole('button', { name: 'Block' }).click()
   await page.getByText('in 23 h').waitFor()
   expect(await page.getByText('has never been seen').count()).toBe(0)
   expect(await status()).toBe(403)
-  await page.getByRole('button', { name: 'Unblock' }).click()
+  await confirm(page, 'Unblock')
   await expect.poll(status).toBe(200)
 })
 
@@ -75,8 +75,7 @@ test.each([
 ])('a block of %s, which matches no endpoint, shows a warning', async (id, advice) => {
   const { admin } = (await startServer()).addresses
   const { page } = await openDashboard(`http://127.0.0.1:${admin.port}/ui/#/endpoints/${id}`)
-  await page.getByRole('button', { name: 'Block' }).click()
-  await page.getByRole('button', { name: 'Block' }).click()
+  await confirm(page, 'Block')
   const warning = page.getByRole('alert').getByText('has never been seen')
   expect(await warning.innerText()).toContain(`endpoint "${id}" has never been seen; ${advice}`)
 })
@@ -91,8 +90,7 @@ test.each([false, true])(
     const dashboard = await openDashboard(url)
     const { page } = dashboard
     const warning = page.getByRole('alert').filter({ hasText: 'has not saved your last change' })
-    await page.getByRole('button', { name: 'Block' }).click()
-    await page.getByRole('button', { name: 'Block' }).click()
+    await confirm(page, 'Block')
     await page.getByRole('button', { name: 'Unblock' }).waitFor()
     await expect.poll(async () => warning.count()).toBe(isSaved ? 0 : 1)
     if (isSaved) return
@@ -103,7 +101,7 @@ test.each([false, true])(
     // Each write warns anew, and names the nodes that lack it.
     const json = { durable: false, missing_nodes: [{ id: 'n2', error: 'unreachable' }] }
     await page.route('**/block', async (route) => route.fulfill({ json }))
-    await page.getByRole('button', { name: 'Unblock' }).click()
+    await confirm(page, 'Unblock')
     await warning.getByText('have not applied your last change yet: n2 (unreachable)').waitFor()
   },
 )

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import type { Page } from 'playwright-core'
 import { expect, test } from 'vitest'
 import { whyNoChromium } from '../support/pages/browser.ts'
-import { openDashboard } from '../support/pages/dashboard-page.ts'
+import { confirm, openDashboard } from '../support/pages/dashboard-page.ts'
 import { send } from '../support/http/http-client.ts'
 import { HttpService } from '../support/http/http-service.ts'
 import { ENDPOINT, type RunningServer, startAgent, startServer } from '../support/piko/piko.ts'
@@ -140,8 +140,7 @@ test('a capture started from the endpoint page records requests with secrets red
   await page.goto(`${url}#/requests`)
   await page.getByRole('link', { name: `Capture of ${ENDPOINT}` }).click()
   await page.getByText('POST /orders', { exact: true }).waitFor()
-  await page.getByRole('button', { name: 'Delete' }).click()
-  await page.getByRole('button', { name: 'Delete' }).click()
+  await confirm(page, 'Delete')
   await page.getByText('Record every request').waitFor()
   expect(faults).toEqual([])
 })

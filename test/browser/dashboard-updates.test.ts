@@ -83,7 +83,7 @@ test('the Updates page shows rollouts, versions, and each failure as text', asyn
   await page.getByRole('button', { name: 'Pause' }).click()
   await page.getByRole('button', { name: 'Resume' }).click()
   expect(await getState()).toBe('paused')
-  await page.getByRole('button', { name: 'Resume' }).click()
+  await page.getByRole('dialog').getByRole('button', { name: 'Resume' }).click()
   await page.getByRole('button', { name: 'Pause' }).waitFor()
   expect(await getState()).toBe('active')
 

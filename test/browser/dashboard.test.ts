@@ -158,7 +158,7 @@ test('no request fails when a node under load is drained from the dashboard', as
     }
   }
   const clients = [...nodes, ...nodes, ...nodes].map(ask)
-  await card.getByRole('button', { name: 'Drain' }).click()
+  await page.getByRole('dialog').getByRole('button', { name: 'Drain' }).click()
   await card.getByText('Drained').waitFor()
   await first.log.logged('upstream disconnected')
   await card.locator('button:focus[aria-disabled=false]', { hasText: 'Undrain' }).press('Enter')

@@ -56,3 +56,9 @@ export async function openDashboard(url: string): Promise<DashboardPage> {
     },
   }
 }
+
+/** Presses the first button of this name, and confirms its question. */
+export async function confirm(page: Page, name: string): Promise<void> {
+  await page.getByRole('button', { name, exact: true }).first().click()
+  await page.getByRole('dialog').getByRole('button', { name, exact: true }).click()
+}
