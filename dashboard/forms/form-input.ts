@@ -1,3 +1,4 @@
+import { parseByteSize } from '#io/config/schema/byte-size.ts'
 import { MASK } from '#std/mask-url.ts'
 import type { FormField, FormOperation, Value, Values } from './form-operation.ts'
 import type { FormSpec } from './form-spec.ts'
@@ -24,6 +25,18 @@ export function isRequired(spec: FormSpec, field: FormField): boolean {
   return spec.fields?.[field.name]?.isRequired ?? (field.isRequired && !field.schema.items?.enum)
 }
 
+/** Whether a resource differs from the version that the form shows. `since` covers hidden keys. */
+export function hasChanged(
+  { initial }: FormSpec,
+  { fields }: FormOperation,
+  current: Values | undefined,
+): boolean {
+  const names = ['since', ...fields.map(({ name }) => name)]
+  return (
+    !current || names.some((name) => formatInput(current[name]) !== formatInput(initial?.[name]))
+  )
+}
+
 /**
  * Returns the values to send, or throws an error that names the invalid field. A PATCH contains
  * only the changed fields, so values that the API masks or omits are preserved.
@@ -43,7 +56,8 @@ export function readValues(spec: FormSpec, operation: FormOperation, edits: Edit
       throw new Error(`in "${label}", ${MASK} stands for a hidden secret; enter the whole value`)
     if (text.includes('PRIVATE KEY-----'))
       throw new Error(`"${label}" contains a private key; enter only the public part`)
-    const value = parseInput(field, text, label)
+    const bytes = spec.fields?.[name]?.isByteSize ? parseByteSize(text.trim()) : undefined
+    const value = bytes ?? parseInput(field, text, label)
     if (value !== undefined) values[name] = value
     else if (isPatch) unset.push(name)
   }

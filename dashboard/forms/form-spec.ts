@@ -12,6 +12,8 @@ export interface FieldSpec {
   readonly isRequired?: boolean
   /** Labels for the values of an enum. */
   readonly choices?: Readonly<Record<string, string>>
+  /** Lets an integer field take a size such as `20MiB`. */
+  readonly isByteSize?: boolean
   /** For keys and certificates: the CLI flag that reads the value from a file, and a file name. */
   readonly file?: { readonly flag: string; readonly name: string }
 }
@@ -43,12 +45,14 @@ export interface FormSpec {
   readonly adaptCommand?: (values: Values) => { command: string; values: Values } | undefined
   /** Chooses the `argument` field if the user leaves it empty. */
   readonly chooseName?: (api: ApiClient, values: Values) => Promise<string>
-  /** Runs just before the request is sent. Rejects with an error for the form to show. */
-  readonly precondition?: (api: ApiClient) => Promise<void>
+  /** For an edit: fetches what `initial` would be now. If that differs, nothing is saved. */
+  readonly fetchCurrent?: (api: ApiClient) => Promise<Values | undefined>
   /** Runs after the request has succeeded. Must not reject. */
   readonly after?: (api: ApiClient, values: Values) => Promise<void>
-  /** If set, the user must see the effect before the request is sent. */
-  readonly preview?: (api: ApiClient, request: FormRequest) => Promise<Preview>
+  /** Returns the effect, if the user must see it before the request is sent. */
+  readonly preview?: (api: ApiClient, request: FormRequest) => Promise<Preview | undefined>
+  /** The submit button's text before a preview, for a form that always has one. */
+  readonly previewLabel?: string
   /** Replaces the form after it succeeds. By default, the dialog closes. */
   readonly renderResult?: (response: unknown, values: Values) => ComponentChildren
 }

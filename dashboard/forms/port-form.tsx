@@ -2,6 +2,7 @@ import type { JSX } from 'preact'
 import type { PortDocument } from '#server/features/ports/port-operations.ts'
 import { formatHostPort } from '#std/host-port.ts'
 import { warnIfUnknownEndpoint } from '../api/unknown-endpoint.ts'
+import { formatEndpoint } from '../pages/access-parts.tsx'
 import { Command } from '../parts/command.tsx'
 import { ConfigFileLabel, FormButton } from './form-button.tsx'
 import type { FormSpec } from './form-spec.ts'
@@ -46,7 +47,7 @@ export function OpenPort(props: { endpoint?: { id: string; tenantId: string } })
   const getSpec = (): FormSpec => ({
     ...OPEN_PORT_FORM,
     ...(endpoint && {
-      title: `Open a TCP port for ${endpoint.id}`,
+      title: `Open a TCP port for ${formatEndpoint(endpoint.id, endpoint.tenantId)}`,
       fixed: { id: endpoint.id, tenant: endpoint.tenantId || undefined },
     }),
   })
@@ -56,7 +57,7 @@ export function OpenPort(props: { endpoint?: { id: string; tenantId: string } })
 export function PortActions({ port }: { port: PortDocument }): JSX.Element {
   if (port.source === 'file') return <ConfigFileLabel />
   const getSpec = (): FormSpec => ({
-    title: `Close port ${port.port} of ${port.endpoint_id}`,
+    title: `Close port ${port.port} of ${formatEndpoint(port.endpoint_id, port.tenant_id)}`,
     submitLabel: 'Close port',
     note: 'Open connections will be closed. The port number is not reused for an hour.',
     operation: 'closePort',

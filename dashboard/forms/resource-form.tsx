@@ -5,7 +5,7 @@ import { Command } from '../parts/command.tsx'
 import { DialogForm } from '../parts/dialog.tsx'
 import { buildCommand } from './form-command.ts'
 import { FormFields } from './form-fields.tsx'
-import { type Edits, readValues } from './form-input.ts'
+import { type Edits, hasChanged, readValues } from './form-input.ts'
 import { buildRequest, type FormOperation, type Values } from './form-operation.ts'
 import type { FormSpec, Preview } from './form-spec.ts'
 
@@ -35,6 +35,8 @@ export function ResourceForm({ spec, operation, close }: FormProps): JSX.Element
     const values = { ...getValues() }
     values[spec.argument] ??= await spec.chooseName?.(api, values)
     const request = buildRequest(operation, values)
+    if (spec.fetchCurrent && hasChanged(spec, operation, await spec.fetchCurrent(api)))
+      throw new Error('this was changed or deleted in the meantime; open the form again')
     // Preview again before saving, because someone else may have made a change in the meantime.
     const preview = await spec.preview?.(api, request).catch((error: unknown) => {
       lastReview.value = undefined
@@ -45,7 +47,6 @@ export function ResourceForm({ spec, operation, close }: FormProps): JSX.Element
       if (shown === undefined) return
       throw new Error('nothing was saved, because the effect has changed; review it again')
     }
-    await spec.precondition?.(api)
     const response = await api.call(request.method, request.url, request.body)
     await spec.after?.(api, values)
     result.value = spec.renderResult?.(response, values)
@@ -56,7 +57,7 @@ export function ResourceForm({ spec, operation, close }: FormProps): JSX.Element
   const needsPreview = spec.preview !== undefined && review === undefined
   return (
     <DialogForm
-      submitLabel={needsPreview ? 'Preview' : spec.submitLabel}
+      submitLabel={(needsPreview && spec.previewLabel) || spec.submitLabel}
       submitsOnOpen={needsPreview && operation.method === 'DELETE'}
       onSubmit={submit}
       onCancel={close}

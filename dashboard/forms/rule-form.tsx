@@ -18,6 +18,7 @@ const RULE_FORM = {
   submitLabel: 'Save rule',
   argument: 'name',
   preview: previewRule,
+  previewLabel: 'Preview',
   fields: {
     endpoint: { label: 'Endpoint', hint: 'A name, or a pattern such as wiki-*.', isRequired: true },
     path: {
@@ -82,8 +83,12 @@ export function RuleActions({ rule }: { rule: RuleDocument }): JSX.Element {
   )
 }
 
+function toValues(rule: RuleDocument): Values {
+  return { path: '/', ...rule }
+}
+
 function buildEditSpec(rule: RuleDocument): FormSpec {
-  const initial = { path: '/', ...rule } as Values
+  const initial = toValues(rule)
   return {
     ...RULE_FORM,
     title: `Edit rule ${rule.name}`,
@@ -91,6 +96,10 @@ function buildEditSpec(rule: RuleDocument): FormSpec {
     command: 'rule update',
     fixed: { name: rule.name },
     initial,
+    fetchCurrent: async (api) => {
+      const { rules } = await api.call<RulesDocument>('GET', '/access/rules')
+      return rules.filter(({ name }) => name === rule.name).map(toValues)[0]
+    },
     // "rule update" rejects an empty --allow, so denying everyone takes "rule set".
     adaptCommand: ({ unset = [], ...changes }) => {
       if (changes['allow'] === undefined || formatInput(changes['allow']) !== '') return undefined

@@ -1,7 +1,8 @@
 import type { JSX } from 'preact'
 import type { ServiceDocument } from '#server/features/services/service-operations.ts'
-import type { ApiClient } from '../api/api-client.ts'
+import { formatEndpoint } from '../pages/access-parts.tsx'
 import { FormButton } from './form-button.tsx'
+import type { Values } from './form-operation.ts'
 import type { FormSpec } from './form-spec.ts'
 
 const SERVICE_FORM = {
@@ -11,6 +12,7 @@ const SERVICE_FORM = {
     via: { label: 'Network', hint: 'The endpoint of the agent that runs "piko agent network".' },
     target: { label: 'Target', hint: 'Such as 10.0.0.7:5432. The agent must allow it.' },
     protocol: { label: 'Protocol' },
+    tenant: { label: 'Tenant', hint: 'The tenant of the network. Leave empty if it has none.' },
     root_cas: { file: { flag: '--root-cas', name: 'ca.pem' } },
   },
 } satisfies Partial<FormSpec>
@@ -28,23 +30,25 @@ export function AddService(props: { initial?: { via: string; tenant: string } })
 }
 
 export function ServiceActions({ service }: { service: ServiceDocument }): JSX.Element {
-  const { id, host, protocol } = service
-  const form = { ...SERVICE_FORM, fixed: { id, tenant: service.tenant_id || undefined } }
-  // The API fills in the protocol's default, which must not carry over to another protocol.
-  const isDefaultHost = host === (protocol === 'https' ? 'rewrite' : 'preserve')
+  const { id, tenant_id: tenant } = service
+  const form = { ...SERVICE_FORM, fixed: { id, tenant: tenant || undefined } }
   const getEditSpec = (): FormSpec => ({
     ...form,
-    title: `Edit service ${id}`,
+    title: `Edit service ${formatEndpoint(id, tenant)}`,
     submitLabel: 'Save service',
     note: 'Changing the network or the target closes open connections.',
     operation: 'putService',
     command: 'service set',
-    precondition: async (api) => requireUnchanged(api, service),
-    initial: { ...service, host: isDefaultHost ? undefined : host },
+    initial: toValues(service),
+    fetchCurrent: async (api) => {
+      const path = `/services?${new URLSearchParams({ id, tenant })}`
+      const { services } = await api.call<{ services: ServiceDocument[] }>('GET', path)
+      return services.map(toValues)[0]
+    },
   })
   const getDeleteSpec = (): FormSpec => ({
     ...form,
-    title: `Delete service ${id}`,
+    title: `Delete service ${formatEndpoint(id, tenant)}`,
     submitLabel: 'Delete service',
     note: 'Open connections will be closed.',
     operation: 'deleteService',
@@ -58,19 +62,9 @@ export function ServiceActions({ service }: { service: ServiceDocument }): JSX.E
   )
 }
 
-/** PUT replaces the whole service, so it would undo what happened while the form was open. */
-async function requireUnchanged(api: ApiClient, service: ServiceDocument): Promise<void> {
-  const query = new URLSearchParams({ id: service.id, tenant: service.tenant_id })
-  const { services } = await api.call<{ services: ServiceDocument[] }>('GET', `/services?${query}`)
-  const settings = [
-    'via',
-    'target',
-    'protocol',
-    'host',
-    'server_name',
-    'root_cas',
-    'insecure_skip_verify',
-  ] as const
-  if (settings.some((name) => services[0]?.[name] !== service[name]))
-    throw new Error('the service was changed or deleted in the meantime; open the form again')
+function toValues(service: ServiceDocument): Values {
+  const { host, protocol } = service
+  // The API fills in the protocol's default, which must not carry over to another protocol.
+  const isDefaultHost = host === (protocol === 'https' ? 'rewrite' : 'preserve')
+  return { ...service, host: isDefaultHost ? undefined : host }
 }

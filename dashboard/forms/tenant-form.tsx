@@ -8,7 +8,8 @@ import { shellQuote } from '#std/shell-quote.ts'
 import { Command } from '../parts/command.tsx'
 import { toSentence } from '../parts/state.tsx'
 import { ConfigFileLabel, FormButton } from './form-button.tsx'
-import type { FieldSpec, FormSpec } from './form-spec.ts'
+import type { FormRequest, Values } from './form-operation.ts'
+import type { FieldSpec, FormSpec, Preview } from './form-spec.ts'
 
 const KEY_FIELDS = {
   hmac: 'auth.hmac_secret_key',
@@ -24,12 +25,14 @@ const FIELDS: Readonly<Record<string, FieldSpec>> = {
     label: 'Domains',
     hint: 'Optional. Each endpoint is served at ENDPOINT.DOMAIN.',
   },
+  hosts: { label: 'Hosts', hint: 'Optional. The custom host names that its agents may register.' },
   [KEY_FIELDS.ecdsa]: {
     label: 'Public key',
     hint: 'Optional. The ECDSA key that "piko key generate tenant.pem" prints.',
     file: { flag: '--auth.ecdsa-public-key-file', name: 'tenant-public.pem' },
   },
   'limits.endpoints': { label: 'Endpoint limit', hint: 'Per node. 0 is unlimited.' },
+  'limits.bytes_per_second': { isByteSize: true, hint: 'Per node, such as 20MiB. 0 is unlimited.' },
   [KEY_FIELDS.rsa]: { file: { flag: '--auth.rsa-public-key-file', name: 'tenant-rsa.pem' } },
   [KEY_FIELDS.hmac]: { file: { flag: '--auth.hmac-secret-key-file', name: 'tenant.key' } },
 }
@@ -86,7 +89,7 @@ function NextSteps({ id }: { id: string }): JSX.Element {
 }
 
 export function TenantActions({ tenant }: { tenant: TenantDocument }): JSX.Element {
-  const { id, source, keys, domains, hosts, limits } = tenant
+  const { id, source, keys } = tenant
   if (source === 'file') return <ConfigFileLabel />
   const form = { argument: 'id', fixed: { id }, fields: FIELDS }
   const getEditSpec = (): FormSpec => ({
@@ -101,14 +104,11 @@ export function TenantActions({ tenant }: { tenant: TenantDocument }): JSX.Eleme
     fields: keys.includes('hmac')
       ? { ...FIELDS, [KEY_FIELDS.hmac]: { ...FIELDS[KEY_FIELDS.hmac], label: 'Secret key' } }
       : FIELDS,
-    initial: {
-      domains,
-      hosts,
-      ...Object.fromEntries(keys.map((kind) => [KEY_FIELDS[kind], MASK])),
-      ...Object.fromEntries(
-        Object.entries(limits).map(([name, limit]) => [`limits.${name}`, limit || undefined]),
-      ),
-    },
+    initial: toValues(tenant),
+    fetchCurrent: async (api) =>
+      toValues(await api.call<TenantDocument>('GET', `/tenants/${encodeURIComponent(id)}`)),
+    prepare: (values) => unsetEmptyAuth(tenant, values),
+    preview: async (_api, request) => previewKeyRemoval(request),
   })
   const getDeleteSpec = (): FormSpec => ({
     ...form,
@@ -124,4 +124,37 @@ export function TenantActions({ tenant }: { tenant: TenantDocument }): JSX.Eleme
       <FormButton label="Delete" getSpec={getDeleteSpec} />
     </span>
   )
+}
+
+function toValues({ since, keys, domains, hosts, limits }: TenantDocument): Values {
+  return {
+    since,
+    domains,
+    hosts,
+    ...Object.fromEntries(keys.map((kind) => [KEY_FIELDS[kind], MASK])),
+    ...Object.fromEntries(
+      Object.entries(limits).map(([name, limit]) => [`limits.${name}`, limit || undefined]),
+    ),
+  }
+}
+
+/** The API rejects an `auth` section without a key, so the last key goes with its section. */
+function unsetEmptyAuth({ keys }: TenantDocument, values: Values): Values {
+  const unset = (values['unset'] ?? []) as readonly string[]
+  const hasKey =
+    keys.some((kind) => !unset.includes(KEY_FIELDS[kind])) ||
+    Object.values(KEY_FIELDS).some((name) => name in values)
+  if (hasKey || keys.length === 0) return values
+  return { ...values, unset: ['auth', ...unset.filter((name) => !name.startsWith('auth.'))] }
+}
+
+function previewKeyRemoval({ body }: FormRequest): Preview | undefined {
+  const { unset = [] } = body as { unset?: readonly string[] }
+  if (!unset.some((name) => name.startsWith('auth'))) return undefined
+  const warnings = ['Tokens signed with the removed key will stop working.']
+  if (unset.includes('auth'))
+    warnings.push(
+      'The tenant will have no key of its own, so the server’s keys will verify its tokens.',
+    )
+  return { notices: [], warnings }
 }

@@ -10,6 +10,8 @@ export interface LabelRow {
    * entered a new value.
    */
   readonly value: string | undefined
+  /** Whether the value differed between the selected agents when the editor opened. */
+  readonly differs?: boolean
 }
 
 /** Builds one row for each label name that any of the agents has. */
@@ -18,7 +20,7 @@ export function buildLabelRows(agentLabels: readonly Labels[]): LabelRow[] {
   const names = new Set(labelMaps.flatMap((labels) => [...labels.keys()]))
   return [...names].toSorted(compareNaturally).map((name) => {
     const [value, ...otherValues] = new Set(labelMaps.map((labels) => labels.get(name)))
-    return { name, value: otherValues.length === 0 ? value : undefined }
+    return otherValues.length === 0 ? { name, value } : { name, value: undefined, differs: true }
   })
 }
 

@@ -108,7 +108,7 @@ function LabelInputRow(props: {
         aria-label={isLast ? 'New label' : 'Name'}
         placeholder={isLast ? 'New label' : ''}
         value={row.name}
-        readOnly={row.value === undefined}
+        readOnly={row.differs === true}
         onInput={({ currentTarget }) => onChange({ ...row, name: currentTarget.value })}
       />
       =
@@ -117,7 +117,9 @@ function LabelInputRow(props: {
         aria-label={`Value of ${row.name || 'the new label'}`}
         placeholder={row.value === undefined ? '(differs)' : 'Value'}
         value={row.value ?? ''}
-        onInput={({ currentTarget }) => onChange({ ...row, value: currentTarget.value })}
+        onInput={({ currentTarget: { value } }) =>
+          onChange({ ...row, value: row.differs && value === '' ? undefined : value })
+        }
       />
       {!isLast && (
         <button

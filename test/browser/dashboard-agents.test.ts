@@ -313,6 +313,8 @@ test('labels can be edited for one agent or in bulk, and unedited labels are kep
   await page.getByLabel('Select all shown').check()
   await page.getByRole('button', { name: 'Label 2' }).click()
   await page.getByLabel('Remove fleet').click()
+  // An undone keystroke is no edit.
+  for (const text of ['x', '']) await page.getByLabel('Value of site').fill(text)
   await page.getByLabel('New label', { exact: true }).fill('tier')
   await page.getByLabel('Value of tier').fill('a, b')
   await page.keyboard.press('Enter')

@@ -228,14 +228,14 @@ test('tenants and network services are created, changed and deleted', async () =
   await fill('Service name', MARKUP)
   await fill('Network', 'site')
   await fill('Target', '127.0.0.1:1')
-  await dialog.locator('summary').press('Enter')
-  await fill('tenant', 'acme')
+  await fill('Tenant', 'acme')
   const serviceCommand = await command()
   await submit('Create service')
   await press('Edit', row(MARKUP))
   await dialog.getByLabel('Protocol').selectOption('tcp')
   await submit('Save service')
   await press('Delete', row('TCP'))
+  await dialog.getByRole('heading', { name: `${MARKUP} of acme` }).waitFor()
   await submit('Delete service')
   await run(serviceCommand)
   expect((await api.get('listServices')).services).toMatchObject([
@@ -250,4 +250,56 @@ test('tenants and network services are created, changed and deleted', async () =
   await page.keyboard.press('Escape')
   await run(serviceCommand)
   await ui.expectReadOnly({ tenants: 'acme', services: MARKUP })
+})
+
+test("a stale form saves nothing, and a tenant's only key is removed after a question", async () => {
+  const { api, page, dialog, press, submit, fill, row } = await start('tenants', {
+    upstream: { auth },
+  })
+  const params = { id: 'acme' }
+  const ownKey = { ecdsa_public_key: makeSigningKey('ES256').verifier }
+  await api.get('putTenant', { params, body: { hosts: ['a.test', 'b.test'], auth: ownKey } })
+  await page.reload()
+  await press('Edit', row('acme'))
+  await fill('Hosts', 'a.test, b.test, c.test')
+  await api.get('updateTenant', { params, body: { set: { hosts: ['a.test'] } } })
+  await press('Save tenant')
+  await dialog.getByRole('alert').getByText('changed or deleted').waitFor()
+  await press('Cancel')
+  await page.getByRole('cell', { name: 'a.test', exact: true }).waitFor()
+
+  await press('Edit', row('acme'))
+  await fill('Public key', '')
+  await dialog.locator('summary').press('Enter')
+  await fill('limits.bytes_per_second', '20MiB')
+  await press('Save tenant')
+  await dialog.getByText('will have no key of its own').waitFor()
+  expect(await api.get('getTenant', { params })).toMatchObject({ keys: ['ecdsa'] })
+  await submit('Save tenant')
+  expect(await api.get('getTenant', { params })).toMatchObject({
+    keys: [],
+    hosts: ['a.test'],
+    limits: { bytes_per_second: 20 * 1024 * 1024 },
+  })
+
+  // A deletion that was sent cannot be cancelled.
+  await press('Delete', row('acme'))
+  const sent = new Promise((onRoute) => void page.route('**/tenants/acme?*', onRoute))
+  await press('Delete tenant')
+  const route = await sent
+  await page.keyboard.press('Escape')
+  expect(await dialog.getByRole('button', { name: 'Cancel' }).isDisabled()).toBe(true)
+  await route.abort()
+  await dialog.getByRole('alert').getByText('may have been applied').waitFor()
+  await press('Cancel')
+
+  const setRule = async (allow) =>
+    api.get('putAccessRule', { params: { name: 'wiki' }, body: { endpoint: 'wiki', allow } })
+  await setRule(['public'])
+  await page.getByRole('link', { name: 'Access' }).click()
+  await press('Edit', row('wiki'))
+  await dialog.getByLabel('Callers with a token').check()
+  await setRule([])
+  await press('Preview')
+  await dialog.getByRole('alert').getByText('changed or deleted').waitFor()
 })
