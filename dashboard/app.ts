@@ -4,6 +4,7 @@ import { useContext, useEffect } from 'preact/hooks'
 import type { SignInDocument } from '#server/admin/admin-login.ts'
 import type { ApiClient, ApiFailure } from './api/api-client.ts'
 import { LiveDocuments } from './api/live-document.ts'
+import { AgentBatch } from './pages/agent-batch.ts'
 import { Router } from './router.ts'
 
 export interface DialogContent {
@@ -26,11 +27,16 @@ export class App {
    * so polling can neither move it nor change what it acts on.
    */
   readonly dialog = signal<DialogContent | undefined>(undefined)
+  /** True from a sign-out or a rejection until the node accepts the operator again. */
+  readonly needsSignIn = signal(false)
+  /** Outlives the Agents page, because the label editor does so when a token expires. */
+  agentBatch: AgentBatch
 
   constructor(api: ApiClient) {
     void this.loadSignIn()
     this.api = api
     this.documents = new LiveDocuments(api)
+    this.agentBatch = new AgentBatch(api)
     setInterval(() => {
       if (!document.hidden) this.nowMs.value = this.api.nowMs
     }, 1_000)
@@ -45,10 +51,19 @@ export class App {
     this.signIn.value = signInInfo ?? this.signIn.value ?? { takes_tokens: true }
   }
 
-  /** Signs in with a token, or signs out if `token` is empty. */
+  /** Switches to another token, and forgets all that was loaded with the previous one. */
   setToken(token: string): void {
+    this.needsSignIn.value = true
     this.api.setToken(token)
-    this.documents.refresh()
+    this.api.lastWrite.value = undefined
+    this.documents.clear()
+  }
+
+  /** Also discards unsaved input, which survives an expired token. */
+  signOut(): void {
+    this.dialog.value = undefined
+    this.agentBatch = new AgentBatch(this.api)
+    this.setToken('')
   }
 }
 

@@ -56,17 +56,13 @@ const NOT_FOUND: Page = { title: 'Not found', page: NotFoundPage }
 
 /** The layout around every page: the navigation bar, sign-in, and stale-data warnings. */
 export function Shell(): JSX.Element {
-  const { api, router, signIn } = useApp()
+  const { api, router } = useApp()
   const cluster = useDocument<ClusterDocument>('/cluster', 2_000)
   const [name = '', id] = router.route.value.path
   const { title: pageTitle, page, detailPage, parent = name } = PAGES[name] ?? NOT_FOUND
   const title = id === undefined ? pageTitle : id
   const CurrentPage = id === undefined ? page : (detailPage ?? NotFoundPage)
-  const status = cluster.failure?.status
-  const isUnauthorized =
-    status === 401 ||
-    cluster.failure?.code === 'insufficient-scope' ||
-    (status === 403 && signIn.value?.login?.user !== undefined)
+  const needsSignIn = useNeedsSignIn(cluster)
   const canWrite = cluster.value?.may_write === true
   useEffect(() => {
     document.title = `${title} – Piko`
@@ -98,20 +94,37 @@ export function Shell(): JSX.Element {
         <Identity cluster={cluster.value} hasToken={api.token.value !== ''} />
       </header>
       <main>
-        {isUnauthorized ? (
+        {needsSignIn ? (
           <SignIn />
         ) : (
           <CanWriteContext.Provider value={canWrite}>
             <StaleDataBanner cluster={cluster} />
             {cluster.value?.may_write === false && <NoAuthNotice />}
             <CurrentPage />
-            <DialogHost />
             <WriteWarning />
           </CanWriteContext.Provider>
         )}
+        <DialogHost isHidden={needsSignIn} />
       </main>
     </>
   )
+}
+
+/** Only a successful response ends the sign-in page, so that no other failure uncovers old data. */
+function useNeedsSignIn({ value, failure }: DocumentState<ClusterDocument>): boolean {
+  const app = useApp()
+  const isRejected =
+    failure?.status === 401 ||
+    failure?.code === 'insufficient-scope' ||
+    (failure?.status === 403 && app.signIn.value?.login?.user !== undefined)
+  const isAccepted = value !== undefined && failure === undefined
+  useEffect(() => {
+    if (!isRejected && !(isAccepted && app.needsSignIn.peek())) return
+    app.needsSignIn.value = isRejected
+    // The session has expired or begun since the page was loaded.
+    void app.loadSignIn()
+  }, [app, isRejected, isAccepted])
+  return isRejected || app.needsSignIn.value
 }
 
 const READ_ONLY_TOKEN_HINT =
@@ -158,7 +171,7 @@ function Identity(props: { cluster: ClusterDocument | undefined; hasToken: boole
         </>
       )}
       {props.hasToken && (
-        <button type="button" class="link" onClick={() => app.setToken('')}>
+        <button type="button" class="link" onClick={() => app.signOut()}>
           Sign out
         </button>
       )}

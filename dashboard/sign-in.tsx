@@ -1,5 +1,4 @@
 import type { JSX, TargetedSubmitEvent } from 'preact'
-import { useEffect } from 'preact/hooks'
 import type { LoginDocument } from '#server/admin/admin-login.ts'
 import { useApp, useDocument } from './app.ts'
 import { Command } from './parts/command.tsx'
@@ -14,13 +13,14 @@ const TOKEN_COMMAND =
  */
 export function SignIn(): JSX.Element | null {
   const app = useApp()
-  // Refetch the sign-in state, because the session may have expired since the page was loaded.
-  useEffect(() => void app.loadSignIn(), [app])
   if (app.signIn.value === undefined) return null
   const { login, takes_tokens: acceptsTokens } = app.signIn.value
   return (
     <div class="sign-in">
       <h1>Sign in</h1>
+      {app.dialog.value !== undefined && (
+        <p>Your open form returns in this tab after you sign in.</p>
+      )}
       {login !== undefined && <Login login={login} />}
       {acceptsTokens && <TokenForm />}
     </div>
@@ -28,6 +28,7 @@ export function SignIn(): JSX.Element | null {
 }
 
 function Login({ login }: { login: LoginDocument }): JSX.Element {
+  const { dialog } = useApp()
   if (login.user !== undefined) {
     return (
       <p class="notice" role="alert">
@@ -36,8 +37,12 @@ function Login({ login }: { login: LoginDocument }): JSX.Element {
       </p>
     )
   }
-  const startLogin = (): void =>
-    location.assign(`${login.login_url}?page=${encodeURIComponent(location.hash.slice(1))}`)
+  const startLogin = (): void => {
+    const url = `${login.login_url}?page=${encodeURIComponent(location.hash.slice(1))}`
+    // Leaving this tab would discard the input of its open form.
+    if (dialog.value === undefined) location.assign(url)
+    else window.open(url, '_blank', 'noopener')
+  }
   return (
     <button type="button" class="strong" onClick={startLogin}>
       Continue with single sign-on
@@ -66,7 +71,6 @@ function TokenHelp(): JSX.Element {
 function TokenForm(): JSX.Element {
   const app = useApp()
   const { failure } = useDocument('/cluster', 2_000)
-  const wasRejected = app.api.token.value !== ''
   const submit = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
     event.preventDefault()
     const token = new FormData(event.currentTarget).get('token')
@@ -84,9 +88,9 @@ function TokenForm(): JSX.Element {
         required
         ref={(input) => input?.focus()}
       />
-      {wasRejected && (
+      {app.api.token.value !== '' && failure !== undefined && (
         <p class="notice" role="alert">
-          {toSentence(`The node rejected the token: ${failure?.message ?? ''}`)}
+          {toSentence(`Sign-in failed: ${failure.message}`)}
         </p>
       )}
       <button type="submit" class="strong">

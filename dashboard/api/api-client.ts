@@ -101,6 +101,8 @@ export class ApiClient {
   private async send(path: string, request: RequestInit): Promise<Response> {
     const headers = new Headers(request.headers)
     const token = this.token.value
+    // Other characters are in no token, and `Headers` throws on some of them.
+    if (/[^ -~]/.test(token)) throw new ApiFailure(401, 'invalid token')
     if (token !== '') headers.set('x-piko-authorization', `Bearer ${token}`)
     const pendingResponse = fetch(`${this.baseUrl}${path}`, { ...request, headers })
     const response = await pendingResponse.catch((cause: unknown) => {

@@ -92,32 +92,38 @@ const CACHE_ENTRIES_MAX = 40
 /** Caches polled responses by API path, so that a remounted component has data immediately. */
 export class LiveDocuments {
   private readonly api: ApiClient
-  private readonly documentsByPath = new Map<string, LiveDocument<unknown>>()
+  /** A signal, so that `clear` renders each component again that has called `get`. */
+  private readonly documentsByPath = signal(new Map<string, LiveDocument<unknown>>())
 
   constructor(api: ApiClient) {
     this.api = api
   }
 
   get<Document>(path: string): LiveDocument<Document> {
-    const cachedEntry = this.documentsByPath.get(path)
+    const cachedEntry = this.documentsByPath.value.get(path)
     const entry = cachedEntry ?? new LiveDocument<unknown>(this.api, path)
     if (cachedEntry === undefined) {
-      this.documentsByPath.set(path, entry)
+      this.documentsByPath.value.set(path, entry)
       this.evictOldest()
     }
     return entry as LiveDocument<Document>
   }
 
-  /** Refetches every response that is being polled, for example after the token changes. */
+  /** Refetches every response that is being polled, for example after an admin action. */
   refresh(): void {
-    for (const document of this.documentsByPath.values())
+    for (const document of this.documentsByPath.value.values())
       if (document.isWatched) void document.refresh()
   }
 
+  /** Forgets all responses, including those that are still on their way. */
+  clear(): void {
+    this.documentsByPath.value = new Map()
+  }
+
   private evictOldest(): void {
-    for (const [path, document] of this.documentsByPath) {
-      if (this.documentsByPath.size <= CACHE_ENTRIES_MAX) return
-      if (!document.isWatched) this.documentsByPath.delete(path)
+    for (const [path, document] of this.documentsByPath.value) {
+      if (this.documentsByPath.value.size <= CACHE_ENTRIES_MAX) return
+      if (!document.isWatched) this.documentsByPath.value.delete(path)
     }
   }
 }

@@ -15,6 +15,7 @@ import type { ApiClient } from '../api/api-client.ts'
 import { useApp, useDocument, useCanWrite } from '../app.ts'
 import { Command } from '../parts/command.tsx'
 import { DialogForm, Field, splitCommaList } from '../parts/dialog.tsx'
+import { useLastValue } from '../parts/long-list.tsx'
 import { pluralize } from '../parts/quantities.ts'
 import { ErrorNotice, StatusIndicator } from '../parts/state.tsx'
 import { TimeUntil } from '../parts/time.tsx'
@@ -85,7 +86,8 @@ async function findUnusedName(
 }
 
 function JoinKeyFields(): JSX.Element {
-  const tenants = useDocument<TenantsDocument>('/tenants', 60_000).value?.tenants ?? []
+  const tenants =
+    useLastValue(useDocument<TenantsDocument>('/tenants', 60_000)).value?.tenants ?? []
   return (
     <>
       <div class="fields">

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import { useEffect, useMemo } from 'preact/hooks'
+import { useEffect } from 'preact/hooks'
 import type {
   AgentsDocument,
   ListedAgentDocument,
@@ -13,7 +13,7 @@ import { SearchField } from '../parts/search-field.tsx'
 import { EmptyState, ErrorNotice, MissingNodes } from '../parts/state.tsx'
 import { buildHref } from '../router.ts'
 import { AddAgent } from './add-agent.tsx'
-import { AgentBatch, getAgentKey } from './agent-batch.ts'
+import { type AgentBatch, getAgentKey } from './agent-batch.ts'
 import {
   AGENT_STATES,
   AgentActions,
@@ -37,7 +37,7 @@ const SORT_ORDERS = {
 
 /** Lists all known agents, online or not. Searching and sorting happen on the server. */
 export function AgentsPage(): JSX.Element {
-  const { api, router } = useApp()
+  const { agentBatch: batch, router } = useApp()
   const { query } = router.route.value
   const state = parseOption(STATES, query.get('state'), 'all')
   const sort = parseOption(SORT_ORDERS, query.get('sort'), 'name')
@@ -47,7 +47,6 @@ export function AgentsPage(): JSX.Element {
     sort,
     q: searchQuery,
   })
-  const batch = useMemo(() => new AgentBatch(api), [api])
   useEffect(() => batch.clearSelection(), [batch, state, searchQuery])
   const enrolledAgents = value?.agents.filter(isEnrolled) ?? []
   return (

@@ -8,16 +8,18 @@ import { toSentence } from './state.tsx'
 interface DialogProps {
   readonly title: string
   readonly onClose: () => void
+  /** Hides the dialog, but keeps its input. */
+  readonly isHidden?: boolean
   readonly children: DialogContent['render']
 }
 
 /** A modal dialog that is open for as long as it is mounted. */
-export function Dialog({ title, onClose, children }: DialogProps): JSX.Element {
+export function Dialog({ title, onClose, isHidden = false, children }: DialogProps): JSX.Element {
   const dialog = useRef<HTMLDialogElement>(null)
   const id = useId()
-  useEffect(() => dialog.current?.showModal(), [])
+  useEffect(() => (isHidden ? dialog.current?.close() : dialog.current?.showModal()), [isHidden])
   return (
-    <dialog ref={dialog} aria-labelledby={id} onClose={onClose}>
+    <dialog ref={dialog} aria-labelledby={id} onClose={() => isHidden || onClose()}>
       <h2 id={id}>{title}</h2>
       {children(() => dialog.current?.close())}
     </dialog>
@@ -25,11 +27,15 @@ export function Dialog({ title, onClose, children }: DialogProps): JSX.Element {
 }
 
 /** Shows the app's open dialog. */
-export function DialogHost(): JSX.Element | null {
+export function DialogHost({ isHidden }: { readonly isHidden: boolean }): JSX.Element | null {
   const { dialog } = useApp()
   if (dialog.value === undefined) return null
   return (
-    <Dialog title={dialog.value.title} onClose={() => (dialog.value = undefined)}>
+    <Dialog
+      title={dialog.value.title}
+      isHidden={isHidden}
+      onClose={() => (dialog.value = undefined)}
+    >
       {dialog.value.render}
     </Dialog>
   )

@@ -176,7 +176,7 @@ test('with admin auth, the dashboard asks for a token, reports an invalid one an
   const field = page.getByLabel('Token')
   await field.fill('nonsense')
   await field.press('Enter')
-  await page.getByText('The node rejected the token').waitFor()
+  await page.getByText('Sign-in failed: invalid token').waitFor()
   const piko = { admin_scopes: ['device:read'], endpoints: 'none' }
   await field.fill(await signToken(key, { piko }))
   await field.press('Enter')

@@ -247,6 +247,21 @@ test('admin.login: the dashboard signs in, returns to the requested page, and si
   await page.getByText('alice@example.com').waitFor()
   await sees(page, 'Endpoints')
   expect(await dashboard.findAccessibilityFaults()).toEqual([])
+
+  // After the session has ended, the login uses another tab, so that this one keeps its form.
+  await page.getByRole('link', { name: 'Tenants' }).click()
+  await page.getByRole('button', { name: 'Add tenant' }).click()
+  await page.getByLabel('Tenant name').fill('acme')
+  await page.context().clearCookies()
+  const [tab] = await Promise.all([
+    page.context().waitForEvent('page'),
+    page.getByRole('button', { name: 'Continue with single sign-on' }).click(),
+  ])
+  await enter(tab, 'alice')
+  await page.getByRole('dialog').waitFor()
+  expect(await page.getByLabel('Tenant name').inputValue()).toBe('acme')
+  await page.keyboard.press('Escape')
+
   await signOut()
   await signIn('carol')
   await page.getByText('You are signed in as carol').waitFor()
