@@ -32,6 +32,7 @@ export function buildCommand(spec: FormSpec, formValues: Values): FormCommand {
     const items = Array.isArray(value) ? [value.join(',')] : text.split('\n')
     return items.map((item) => `${flag}${item.startsWith('-') ? '=' : ' '}${shellQuote(item)}`)
   })
+  if (spec.argument === undefined) return { text: ['piko', command, ...flags].join(' '), inputs }
   const id = formatInput(values[spec.argument])
   // Without a name, the placeholder is invalid on purpose, so the command cannot be run as is.
   const argument = shellQuote(id || `<${spec.argument}>`)

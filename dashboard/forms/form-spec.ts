@@ -33,8 +33,8 @@ export interface FormSpec {
   readonly operation: string
   /** The CLI command, such as `rule set`. Fields map to the flags of the same name. */
   readonly command: string
-  /** The field that is the command's positional argument. */
-  readonly argument: string
+  /** The field that is the command's positional argument, if it has one. */
+  readonly argument?: string
   readonly fields?: Readonly<Record<string, FieldSpec>>
   readonly initial?: Values
   /** Values that are sent, but have no input. */

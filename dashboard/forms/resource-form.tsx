@@ -33,7 +33,7 @@ export function ResourceForm({ spec, operation, close }: FormProps): JSX.Element
   const submit = async (): Promise<void> => {
     const [submittedEdits, shown] = [edits.value, getReview()]
     const values = { ...getValues() }
-    values[spec.argument] ??= await spec.chooseName?.(api, values)
+    if (spec.argument !== undefined) values[spec.argument] ??= await spec.chooseName?.(api, values)
     const request = buildRequest(operation, values)
     if (spec.fetchCurrent && hasChanged(spec, operation, await spec.fetchCurrent(api)))
       throw new Error('this was changed or deleted in the meantime; open the form again')

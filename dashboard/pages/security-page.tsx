@@ -4,6 +4,7 @@ import type { BlocksDocument } from '#server/features/blocks/blocks.ts'
 import type { LimitsDocument, UnbannedDocument } from '#server/features/limits/limit-documents.ts'
 import type { RevocationsDocument } from '#server/features/revocations/revocations.ts'
 import { useApp, useDocument } from '../app.ts'
+import { RevokeToken } from '../forms/token-form.tsx'
 import { Action } from '../parts/action.tsx'
 import { pluralize, formatCount } from '../parts/quantities.ts'
 import { ErrorNotice, MissingNodes, StatusIndicator } from '../parts/state.tsx'
@@ -28,7 +29,12 @@ export function SecurityPage(): JSX.Element {
   const hasAcme = acme?.directory !== undefined
   return (
     <>
-      <h1>Security</h1>
+      <header class="title">
+        <h1>Security</h1>
+        <span class="actions">
+          <RevokeToken />
+        </span>
+      </header>
       <ErrorNotice failure={failure} />
       {limits !== undefined && (
         <>

@@ -5,6 +5,7 @@ import type {
 } from '#server/features/presence/tunnel-operations.ts'
 import { formatBytes } from '#std/format-bytes.ts'
 import { useApp } from '../app.ts'
+import { RevokeTunnelToken } from '../forms/token-form.tsx'
 import { Action } from '../parts/action.tsx'
 import { DataTable, type Column } from '../parts/data-table.tsx'
 import { pluralize, formatCount, formatLatency } from '../parts/quantities.ts'
@@ -17,7 +18,12 @@ export function TunnelTable({ tunnels }: { tunnels: readonly TunnelDocument[] })
   }
   const actionColumn: Column<TunnelDocument> = {
     title: '',
-    cell: (tunnel) => <DisconnectButton tunnel={tunnel} />,
+    cell: (tunnel) => (
+      <span class="actions">
+        <DisconnectButton tunnel={tunnel} />
+        <RevokeTunnelToken tunnel={tunnel} />
+      </span>
+    ),
   }
   const hasTokens = tunnels.some((tunnel) => tunnel.token_key_fingerprint !== undefined)
   return (
