@@ -110,10 +110,16 @@ export function SendRequest({ endpoint }: AccessProps): JSX.Element {
 
 /** Lists an endpoint's access rules and explains which of them apply to a given path. */
 export function EndpointAccess({ endpoint }: AccessProps): JSX.Element {
-  const path = useSignal('/')
-  const url = path.value.startsWith('/') ? path.value : `/${path.value}`
-  const query = new URLSearchParams({ url, endpoint: endpoint.id, tenant: endpoint.tenantId })
-  const { value } = useDocument<ExplanationDocument>(`/access/explain?${query}`, 5_000)
+  const input = useSignal('/')
+  const url = /^(\/|https?:\/\/)/i.test(input.value) ? input.value : `/${input.value}`
+  // On the endpoint's own hosts, the node must route the URL, because that may strip a path prefix.
+  const isOwnUrl = useEndpointUrls(endpoint)?.some((own) =>
+    `${url}/`.startsWith(own.replace(/\/?$/, '/')),
+  )
+  const query = new URLSearchParams(
+    isOwnUrl ? { url } : { url, endpoint: endpoint.id, tenant: endpoint.tenantId },
+  )
+  const { value, failure } = useDocument<ExplanationDocument>(`/access/explain?${query}`, 5_000)
   const { rules = [], applied: appliedRules = [] } = value ?? {}
   const columns: readonly Column<RuleDocument>[] = [
     { title: 'Rule', cell: ({ number, name }) => `${number} (${name ?? 'configuration'})` },
@@ -137,14 +143,17 @@ export function EndpointAccess({ endpoint }: AccessProps): JSX.Element {
         <input
           id="tested-path"
           defaultValue="/"
-          onChange={({ currentTarget }) => (path.value = currentTarget.value)}
+          onChange={({ currentTarget }) => (input.value = currentTarget.value.trim())}
         />
         {value !== undefined && (
           <span>
-            allows <b>{value.admits}</b>: {value.why}.
+            <code>{value.path}</code>
+            {value.endpoint_id !== endpoint.id && ` of ${value.endpoint_id}`} allows{' '}
+            <b>{value.admits}</b>: {value.why}.
           </span>
         )}
       </p>
+      <ErrorNotice failure={failure} />
       {rules.length > 0 && (
         <DataTable
           caption="Rules"

@@ -20,6 +20,8 @@ export function assessEndpoint(
     const cause = toSentence(shortenReason(error.reason))
     const text = error.outcome ? capitalize(formatOutcome(error.outcome)) : 'Failing'
     if (failing) return { tone: 'bad', text, cause }
+    // The agent has returned, and no request has reached its service yet.
+    if (error.outcome === 'no_agent' && successes === 0) return { tone: 'idle', text: 'Connected' }
     if (isDegraded(health, nowMs)) return { tone: 'warning', text: 'Some requests failed', cause }
   }
   return successes > 0 ? { tone: 'good', text: 'Healthy' } : { tone: 'idle', text: 'Connected' }

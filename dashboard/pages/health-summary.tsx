@@ -1,7 +1,7 @@
 import { useSignal } from '@preact/signals'
 import type { JSX } from 'preact'
 import type { AgentsDocument } from '#server/features/agents/directory/agent-operations.ts'
-import type { ClusterDocument } from '#server/features/nodes/cluster-operations.ts'
+import type { ClusterDocument, NodeDocument } from '#server/features/nodes/cluster-operations.ts'
 import type { ProblemsDocument } from '#server/features/problems/problems.ts'
 import type { EndpointTrafficDocument } from '#server/features/traffic/traffic-operations.ts'
 import { useApp, useDocument } from '../app.ts'
@@ -24,14 +24,16 @@ export function HealthSummary({ cluster, isFirstStart }: HealthSummaryProps): JS
   const reported = useDocument<ProblemsDocument>('/problems', 5_000)
   const traffic = useDocument<EndpointTrafficDocument>('/traffic/endpoints', 5_000)
   const pending = useDocument<AgentsDocument>('/agents?state=pending&limit=1', 5_000)
+  const nodes = useDocument<{ nodes: readonly NodeDocument[] }>('/nodes', 5_000)
   const problems = findProblems({
     cluster,
+    nodes: nodes.value?.nodes,
     endpoints: traffic.value?.health ?? [],
     pendingAgentCount: pending.value?.total ?? 0,
     reportedProblems: reported.value,
     nowMs: useApp().nowMs.value,
   })
-  const sources = [reported, traffic, pending]
+  const sources = [reported, traffic, pending, nodes]
   const failure = sources.find((source) => source.failure)?.failure
   const isQuiet = problems.length === 0 && failure === undefined
   if (isFirstStart && isQuiet) return null

@@ -1,4 +1,4 @@
-import type { ClusterDocument } from '#server/features/nodes/cluster-operations.ts'
+import type { ClusterDocument, NodeDocument } from '#server/features/nodes/cluster-operations.ts'
 import type { ProblemsDocument } from '#server/features/problems/problems.ts'
 import type { EndpointHealthDocument } from '#server/features/traffic/traffic-operations.ts'
 import { WARNING_CODES } from '#server/base/problems/problem-list.ts'
@@ -23,6 +23,7 @@ export interface Problem {
 
 export interface HealthInputs {
   readonly cluster: ClusterDocument
+  readonly nodes?: readonly NodeDocument[] | undefined
   readonly endpoints: readonly EndpointHealthDocument[]
   readonly pendingAgentCount: number
   /** Undefined until it has loaded. */
@@ -37,6 +38,7 @@ export function findProblems(inputs: HealthInputs): Problem[] {
     ...findApprovals(inputs.pendingAgentCount),
     ...(reportedProblems === undefined ? [] : mergeReportedProblems(reportedProblems)),
     ...findNodeProblems(cluster),
+    ...findDrainedNodes(inputs.nodes),
     ...(reportedProblems === undefined ? [] : findMissingReports(reportedProblems, cluster)),
     ...findEndpointProblems(inputs.endpoints, nowMs),
   ]
@@ -74,6 +76,12 @@ function findNodeProblems({ nodes, agreeing_nodes: agreeingCount }: ClusterDocum
     problems.push({ tone: 'warning', text, href: buildHref(['nodes']) })
   }
   return problems
+}
+
+function findDrainedNodes(nodes: readonly NodeDocument[] = []): Problem[] {
+  return nodes
+    .filter(({ report }) => report?.draining)
+    .map(({ id }) => ({ tone: 'warning', text: `${id} is drained.`, href: buildHref(['nodes']) }))
 }
 
 /**

@@ -3,7 +3,7 @@ import type { NodeDocument, NodeReport } from '#server/features/nodes/cluster-op
 import type { RebalanceDocument } from '#server/features/nodes/node-actions.ts'
 import { compareNaturally } from '#std/natural-order.ts'
 import { formatBytes } from '#std/format-bytes.ts'
-import { useApp, useDocument } from '../app.ts'
+import { useApp, useCanWrite, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { PropertyList } from '../parts/property-list.tsx'
 import { pluralize, formatCount, formatPercent } from '../parts/quantities.ts'
@@ -30,7 +30,11 @@ export function NodesPage(): JSX.Element {
       ))}
       <div class="cards">
         {currentNodes.map((node) => (
-          <NodeCard key={node.id} node={node} isOnlyNode={currentNodes.length === 1} />
+          <NodeCard
+            key={node.id}
+            node={node}
+            hasAvailablePeer={nodes.some((peer) => peer !== node && isAvailable(peer))}
+          />
         ))}
       </div>
       {departedNodes.length > 0 && (
@@ -43,12 +47,16 @@ export function NodesPage(): JSX.Element {
   )
 }
 
-interface CardProps {
-  readonly node: NodeDocument
-  readonly isOnlyNode: boolean
+function isAvailable({ status, report }: NodeDocument): boolean {
+  return status === 'active' && report?.draining !== true
 }
 
-function NodeCard({ node, isOnlyNode }: CardProps): JSX.Element {
+interface CardProps {
+  readonly node: NodeDocument
+  readonly hasAvailablePeer: boolean
+}
+
+function NodeCard({ node, hasAvailablePeer }: CardProps): JSX.Element {
   const { id, status, report, error } = node
   const { tone, label } = describeNodeState(node)
   return (
@@ -77,7 +85,11 @@ function NodeCard({ node, isOnlyNode }: CardProps): JSX.Element {
         </>
       )}
       {status === 'active' && (
-        <NodeActions id={id} isDraining={report?.draining === true} isOnlyNode={isOnlyNode} />
+        <NodeActions
+          id={id}
+          isDraining={report?.draining === true}
+          hasAvailablePeer={hasAvailablePeer}
+        />
       )}
     </section>
   )
@@ -115,11 +127,12 @@ function describeNodeState({ status, report, error }: NodeDocument): { tone: Ton
 interface ActionsProps {
   readonly id: string
   readonly isDraining: boolean
-  readonly isOnlyNode: boolean
+  readonly hasAvailablePeer: boolean
 }
 
-function NodeActions({ id, isDraining, isOnlyNode }: ActionsProps): JSX.Element {
+function NodeActions({ id, isDraining, hasAvailablePeer }: ActionsProps): JSX.Element {
   const { api } = useApp()
+  const canWrite = useCanWrite()
   const nodePath = `/nodes/${encodeURIComponent(id)}`
   const drain = async (): Promise<string> => api.call('POST', `${nodePath}/drain`).then(() => '')
   const undrain = async (): Promise<string> =>
@@ -141,17 +154,26 @@ function NodeActions({ id, isDraining, isOnlyNode }: ActionsProps): JSX.Element 
       </footer>
     )
   }
-  const confirmation = isOnlyNode
-    ? `No other node can take over the tunnels of ${id}. Load balancers will stop sending ` +
-      `traffic to ${id}.`
-    : `The tunnels of ${id} will move to other nodes, and load balancers will stop sending ` +
-      `traffic to ${id}. No requests will fail.`
+  if (!hasAvailablePeer && canWrite) {
+    return (
+      <footer>
+        <button type="button" disabled>
+          Drain
+        </button>
+        <span class="label">No other node can take its tunnels.</span>
+      </footer>
+    )
+  }
   return (
     <footer>
       <Action key="drain" label="Drain" question={`Drain ${id}?`} run={drain}>
-        <p>{confirmation}</p>
+        <p>
+          The node will fail its readiness check, refuse new tunnels, and ask its agents to
+          reconnect.
+        </p>
+        <p class="notice">An agent that can reach only this node’s own address will go offline.</p>
       </Action>
-      {!isOnlyNode && <Action key="rebalance" label="Rebalance" run={rebalance} />}
+      <Action key="rebalance" label="Rebalance" run={rebalance} />
     </footer>
   )
 }

@@ -60,3 +60,26 @@ test('the dashboard shows what is public, and which credential an endpoint takes
     .waitFor()
   expect(dashboard.faults).toEqual([])
 })
+
+test('"Test a path" takes the path of a whole URL, without the prefix that its host strips', async () => {
+  const proxy = {
+    hosts: [{ host: 'example.com', path: '/wiki', strip_path: true, endpoint: 'wiki' }],
+    access: [{ endpoint: 'wiki', path: '/admin', allow: [] }],
+  }
+  const { addresses } = await startServer([], JSON.stringify({ proxy }))
+  const service = await HttpService.start((_request, response) => void response.end())
+  await startAgentOf(addresses.upstream, service, { endpointIds: ['wiki'] })
+  const { page } = await openDashboard(
+    `http://127.0.0.1:${addresses.admin.port}/ui/#/endpoints/wiki`,
+  )
+  const ownUrl = await page.locator('.endpoint-urls a').first().innerText()
+  for (const [input, result] of [
+    ['https://other.example/admin/a', '/admin/a allows nobody'],
+    [`${ownUrl.replace(/\/$/, '')}/admin/b`, '/admin/b allows nobody'],
+    ['about', '/about allows everybody'],
+  ]) {
+    await page.getByLabel('Test a path').fill(input)
+    await page.keyboard.press('Enter')
+    await expect.poll(async () => page.locator('.question > span').innerText()).toContain(result)
+  }
+})

@@ -1,14 +1,16 @@
 import { expect, test } from 'vitest'
 import { ApiClient } from '../support/admin/api-client.ts'
 import { whyNoChromium } from '../support/pages/browser.ts'
-import { openDashboard } from '../support/pages/dashboard-page.ts'
+import { confirm, openDashboard } from '../support/pages/dashboard-page.ts'
 import { send } from '../support/http/http-client.ts'
 import { HttpService } from '../support/http/http-service.ts'
 import { MIX_OUTCOMES, MIX_SETTINGS, sendOutcomeMix } from '../support/monitoring/outcome-mix.ts'
+import { startCluster } from '../support/piko/cluster.ts'
 import { ENDPOINT, startAgent, startServer } from '../support/piko/piko.ts'
 import { atNode, runPiko } from '../support/piko/run-piko.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 import { makeSigningKey, signToken } from '../support/auth/token-keys.ts'
+import { CLUSTER_SECRET_FLAG } from '../support/tls/tls-setup.ts'
 
 skipTestsIf(whyNoChromium())
 
@@ -65,4 +67,37 @@ test("denials of a tenant's endpoint show their reason and requests, but are no 
   expect(await reasons.innerText()).toContain('Denied: missing authorization')
   await reasons.getByRole('link').click()
   await page.getByRole('row', { name: '/private' }).waitFor()
+})
+
+test('an endpoint whose agent has returned is shown as connected', async () => {
+  const node = await startServer()
+  const service = await HttpService.start((_request, response) => void response.end())
+  await (await startAgent(node.addresses.upstream, service)).stop()
+  const headers = { 'x-piko-endpoint': ENDPOINT }
+  await Promise.all([1, 2, 3].map(async () => send(node.addresses.proxy, { headers })))
+  const { page } = await openDashboard(`http://127.0.0.1:${node.addresses.admin.port}/ui/`)
+  const problem = page.getByRole('link', { name: `${ENDPOINT}: No agent` })
+  await problem.waitFor()
+  await startAgent(node.addresses.upstream, service)
+  await page.reload()
+  await page.getByText('All is well.').waitFor()
+  await page.goto(`${page.url()}#/endpoints/${ENDPOINT}`)
+  await page.getByText('Last failure').waitFor()
+  expect(await page.locator('.verdict').innerText()).toBe('Connected')
+})
+
+test('a drained node needs attention, and the last available node cannot be drained', async () => {
+  const [node] = await startCluster(2, { flags: [CLUSTER_SECRET_FLAG] })
+  const { page } = await openDashboard(`http://127.0.0.1:${node.addresses.admin.port}/ui/#/nodes`)
+  await confirm(page, 'Drain')
+  const lastNode = page.locator('[data-node=n2]')
+  await lastNode.getByText('No other node can take its tunnels.').waitFor()
+  expect(await lastNode.getByRole('button', { name: 'Drain' }).isDisabled()).toBe(true)
+  await page.getByRole('link', { name: 'Overview', exact: true }).click()
+  await page.getByRole('link', { name: 'n1 is drained.' }).click()
+
+  // Another operator's change leaves no message behind.
+  await new ApiClient(node).get('undoDrain', { params: { id: 'n1' } })
+  await page.locator('[data-node=n1]').getByText('Active', { exact: true }).waitFor()
+  expect((await page.locator('.outcome').allTextContents()).join('')).toBe('')
 })

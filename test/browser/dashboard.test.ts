@@ -145,6 +145,7 @@ test('no request fails when a node under load is drained from the dashboard', as
   const { page } = await openDashboard(`${dashboardOf(second.addresses.admin)}#/nodes`)
   const card = page.locator('[data-node=n1]')
   await card.getByRole('button', { name: 'Drain' }).click()
+  await page.getByRole('dialog', { name: 'Drain n1?' }).getByText('will go offline').waitFor()
 
   const load = new AbortController()
   const failures: number[] = []

@@ -83,7 +83,8 @@ export const COMMANDS: readonly Command[] = [
     summary: 'Drain a node before maintenance',
     description:
       'The node reports itself as not ready, so load balancers route around it, and its ' +
-      'tunnels move to other nodes. It keeps serving clients, so no requests fail. "local" ' +
+      'tunnels move to other nodes. It keeps serving clients. An agent that can reach only ' +
+      'this node goes offline. "local" ' +
       'means the node that receives this command.',
     route: 'POST /nodes/{id}/drain',
     done: 'node %s is draining; it is done when "piko node list" shows no tunnels',

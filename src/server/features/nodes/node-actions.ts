@@ -130,7 +130,8 @@ const drainNode = operation({
   summary: 'Drains a node before maintenance.',
   description:
     'The node keeps serving clients but fails its readiness check, so load balancers choose ' +
-    'other nodes. Its tunnels reconnect to other nodes without failing any requests. The ' +
+    'other nodes. Its tunnels reconnect to other nodes. An agent that can reach only this ' +
+    'node goes offline. The ' +
     'drain lasts until it is cancelled or the node restarts.',
   params,
   response: drainSchema,

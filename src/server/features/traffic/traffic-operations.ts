@@ -65,7 +65,8 @@ const healthSchema = object('EndpointHealth', "An endpoint's health in the last 
   outcomes: outcomesSchema,
   failing: flag(
     'True if the last three requests were errors, or if the last one was and errors are at ' +
-      'least as frequent as successes. Denied, rate-limited and cancelled requests are ignored.',
+      'least as frequent as successes. Denied, rate-limited and cancelled requests are ignored. ' +
+      'False once an agent connects, if the last error was `no_agent`.',
   ),
   stopped_share: optional(
     flag('True for an offline share of `piko http` or `piko tcp`, which is never `failing`.'),

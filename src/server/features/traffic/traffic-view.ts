@@ -131,13 +131,22 @@ export class TrafficView implements TrafficReader {
   /** Undefined in a worker process, which does not take part in gossip. */
   private readonly nodeOrder: NodeOrder | undefined
   private readonly gaps = new HistoryGaps(WINDOW_MINUTES_MAX * 60_000 + 2 * STEP_MS)
+  /** When each connected endpoint came online. Empty in a worker process. */
+  private readonly onlineSinceMs = new Map<RouteKey, number>()
   private lastSample = { retries: 0, limited: 0 }
   private timer: NodeJS.Timeout | undefined
 
   constructor(options: TrafficViewOptions, nodeOrder?: NodeOrder) {
     this.options = options
     this.nodeOrder = nodeOrder
-    options.table.watch({ nodeChanged: () => void this.updateGaps() })
+    options.table.watch({
+      nodeChanged: () => void this.updateGaps(),
+      endpointChanged: (routeKey, isServed) => {
+        if (!isServed) this.onlineSinceMs.delete(routeKey)
+        else if (nodeOrder && !this.onlineSinceMs.has(routeKey))
+          this.onlineSinceMs.set(routeKey, Date.now())
+      },
+    })
     this.watcher = new TrafficRecorder(options.table)
     options.tenants.deleted.watchReuse((tenantId) => this.watcher.forgetTenant(tenantId))
     this.scheduleSample()
@@ -235,7 +244,8 @@ export class TrafficView implements TrafficReader {
     const { results } = await gather(this.options.calls, nodeIds, HEALTH_CALL, query)
     return mergeHealthReports(results.flat()).map((report) => {
       const health = toHealthDocument(report, canReadPrivate)
-      if (!this.options.shares.has(report.routeKey)) return health
+      if (!this.options.shares.has(report.routeKey))
+        return this.hasAgentReturned(report) ? Object.assign(health, { failing: false }) : health
       if (this.isStoppedShare(report.routeKey))
         return Object.assign(health, { failing: false, stopped_share: true })
       if (report.lastError === undefined || report.lastError.outcome === 'overloaded') return health
@@ -247,6 +257,12 @@ export class TrafficView implements TrafficReader {
       const isOwnerError = cause === undefined || OWNER_CAUSES.includes(cause)
       return isOwnerError ? Object.assign(health, { share_error: true }) : health
     })
+  }
+
+  /** Whether the last error was the lack of an agent, and an agent has connected since. */
+  private hasAgentReturned({ routeKey, lastError, errorTimesMs }: HealthReport): boolean {
+    const onlineSinceMs = this.onlineSinceMs.get(routeKey) ?? 0
+    return lastError?.outcome === 'no_agent' && onlineSinceMs >= (errorTimesMs[0] ?? 0)
   }
 
   /** Shares are temporary, so requests that still arrive for an offline one are not an outage. */
