@@ -51,6 +51,7 @@ const PAGES: Readonly<Record<string, Page>> = {
   config: { title: 'Configuration', page: ConfigPage },
 }
 
+const PAGES_BY_NAME = new Map(Object.entries(PAGES))
 const NAV_LINKS = Object.entries(PAGES).filter(([, { parent }]) => parent === undefined)
 const NOT_FOUND: Page = { title: 'Not found', page: NotFoundPage }
 
@@ -59,7 +60,7 @@ export function Shell(): JSX.Element {
   const { api, router } = useApp()
   const cluster = useDocument<ClusterDocument>('/cluster', 2_000)
   const [name = '', id] = router.route.value.path
-  const { title: pageTitle, page, detailPage, parent = name } = PAGES[name] ?? NOT_FOUND
+  const { title: pageTitle, page, detailPage, parent = name } = PAGES_BY_NAME.get(name) ?? NOT_FOUND
   const title = id === undefined ? pageTitle : id
   const CurrentPage = id === undefined ? page : (detailPage ?? NotFoundPage)
   const needsSignIn = useNeedsSignIn(cluster)

@@ -1,5 +1,5 @@
 import { useSignal } from '@preact/signals'
-import { useEffect, useMemo } from 'preact/hooks'
+import { useEffect, useMemo, useRef } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { FAILURE_OUTCOMES, formatOutcome, REQUEST_OUTCOMES } from '#server/proxy/request-outcome.ts'
 import { useApp } from '../app.ts'
@@ -61,7 +61,7 @@ export function RequestsPage(): JSX.Element {
       <header class="title">
         <h1>Requests</h1>
         <SearchField
-          label="Endpoint"
+          label="Exact endpoint name"
           value={endpoint}
           onSearch={(text) => router.setQuery({ endpoint: text })}
         />
@@ -140,11 +140,13 @@ function OutcomeFilter(): JSX.Element {
 
 function RequestRows({ requestLog }: { readonly requestLog: RequestLog }): JSX.Element | null {
   const expandedKey = useSignal<number | undefined>(undefined)
+  const wasPaused = useRef(false)
   const toggle = (key: number): void => {
     const isOpening = expandedKey.value !== key
+    if (expandedKey.value === undefined) wasPaused.current = requestLog.isPaused.value
     expandedKey.value = isOpening ? key : undefined
     // Pause the log, so that new requests don't push the expanded row out of view.
-    if (isOpening) requestLog.setPaused(true)
+    requestLog.setPaused(isOpening || wasPaused.current)
   }
   const requests = requestLog.requests.value
   if (requests.length === 0) {

@@ -1,4 +1,5 @@
 import type { JSX } from 'preact'
+import type { TenantsDocument } from '#server/features/tenants/tenant-operations.ts'
 import type { UsageCountsDocument, UsageDocument } from '#server/features/usage/usage-operations.ts'
 import { formatBytes } from '#std/format-bytes.ts'
 import { useApp, useDocument } from '../app.ts'
@@ -120,9 +121,14 @@ const TENANT_COLUMN: Column<{ readonly tenant_id: string }> = {
 
 const ENDPOINT_COLUMN: Column<UsageDocument['endpoints'][number]> = {
   title: 'Endpoint',
-  cell: ({ endpoint_id: id, tenant_id: tenant }) => (
-    <a href={buildHref(['endpoints', id], { tenant })}>{id}</a>
-  ),
+  cell: ({ endpoint_id: id, tenant_id: tenant }) => <EndpointName id={id} tenant={tenant} />,
+}
+
+/** Links to the endpoint, unless its tenant has been deleted. */
+function EndpointName({ id, tenant }: { id: string; tenant: string }): JSX.Element {
+  const { tenants = [] } = useDocument<TenantsDocument>('/tenants', 10_000).value ?? {}
+  if (tenant !== '' && !tenants.some((other) => other.id === tenant)) return <>{id}</>
+  return <a href={buildHref(['endpoints', id], { tenant })}>{id}</a>
 }
 
 function buildUsageColumns(total: UsageCountsDocument): readonly Column<UsageCountsDocument>[] {

@@ -1,4 +1,4 @@
-import { useEffect, useRef } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useRef } from 'preact/hooks'
 import type { JSX } from 'preact'
 
 const DEBOUNCE_MS = 200
@@ -20,6 +20,8 @@ export function SearchField({ label, value, onSearch }: SearchFieldProps): JSX.E
     if (field.current !== null && field.current !== document.activeElement)
       field.current.value = value
   }, [value])
+  // A pending search must not apply to the next page.
+  useLayoutEffect(() => () => clearTimeout(timer.current), [])
   return (
     <input
       ref={field}

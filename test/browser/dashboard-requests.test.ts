@@ -225,5 +225,26 @@ test('a single node that has restarted does not claim that its capture recorded 
     `http://127.0.0.1:${admin.port}/ui/#/endpoints/${ENDPOINT}/capture`,
   )
   await page.getByText('Data is missing from n1').waitFor()
-  await page.getByText('No requests are available.').waitFor()
+  expect(await page.locator('.empty').innerText()).toBe('No requests are available.')
+})
+
+test('the live list resumes when a row is closed, and a search stays on its page', async () => {
+  const node = await startServer()
+  await send(node.addresses.proxy, { path: '/first' })
+  const { page } = await openDashboard(
+    `http://127.0.0.1:${node.addresses.admin.port}/ui/#/requests`,
+  )
+  await page.getByRole('button', { name: 'GET /first' }).click()
+  await page.getByRole('button', { name: 'Resume' }).waitFor()
+  await send(node.addresses.proxy, { path: '/second' })
+  await page.getByRole('button', { name: 'GET /first' }).click()
+  await page.getByText('GET /second').waitFor()
+
+  await page.clock.install()
+  await page.clock.pauseAt(Date.now() + 60_000)
+  await page.getByRole('searchbox').fill('shop')
+  await page.evaluate(`location.hash = '#/constructor'`)
+  await page.getByText('Page not found.').waitFor()
+  await page.clock.runFor(1_000)
+  expect(new URL(page.url()).hash).toBe('#/constructor')
 })

@@ -211,7 +211,7 @@ test('an invalid agent update is rejected with a reason, and an update is not in
     [{ listen: ['a*b'] }, 'braces only in {name}'],
     [{ listen: patterns(17) }, 'at most 16 patterns'],
     [{ listen: ['PUMP-2--db'] }, 'overlaps'],
-    [{ labels: { 'A B': 'c' } }, 'a key must match'],
+    [{ labels: { 'A B': 'c' } }, 'a name must start with a-z'],
   ]) {
     expect(await change(body)).toContain(error)
   }

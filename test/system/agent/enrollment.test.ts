@@ -267,7 +267,7 @@ test('creating a join key fails with a reason if its options are invalid or the 
     [{ shared: ['pump*'] }, 'or overlap a "listen" pattern'],
     [{ shared: Array.from({ length: 15 }, (_, i) => `s${i}`) }, '16 patterns'],
     [{ reenroll: 'yes' }, 'reenroll'],
-    [{ labels: { 'A B': 'c' } }, 'a key must match'],
+    [{ labels: { 'A B': 'c' } }, 'a name must start with a-z'],
     [{ expires_in: '0' }, '"expires_in" must be'],
     [{ tenant: 'nobody' }, 'no tenant'],
   ]) {

@@ -1,10 +1,5 @@
 import { ApiError } from '../../../admin/api/api-error.ts'
-import {
-  isLabel,
-  LABEL_CHARACTERS_MAX,
-  LABEL_KEY,
-  LABELS_MAX,
-} from '#core/protocol/agent-announcement.ts'
+import { isLabel, LABEL_CHARACTERS_MAX, LABELS_MAX } from '#core/protocol/agent-announcement.ts'
 import { validateEndpointId } from '#io/net/endpoint-id.ts'
 
 /**
@@ -49,7 +44,8 @@ export function validateAgentAttributes(
   if (pairs.length <= LABELS_MAX && pairs.every((pair) => isLabel(...pair))) return undefined
   return new ApiError(
     'invalid-request',
-    `a device may have at most ${LABELS_MAX} labels; a key must match ${LABEL_KEY.source}, ` +
-      `and a value is text of up to ${LABEL_CHARACTERS_MAX} characters`,
+    `a device may have at most ${LABELS_MAX} labels; a name must start with a-z and have at most ` +
+      `32 characters from a-z, 0-9, _, . and -, and a value is text of up to ` +
+      `${LABEL_CHARACTERS_MAX} characters`,
   )
 }
