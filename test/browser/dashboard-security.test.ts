@@ -1,10 +1,13 @@
 import { expect, test } from 'vitest'
+import { KeyServer } from '../support/auth/key-server.ts'
 import { makeSigningKey, signToken } from '../support/auth/token-keys.ts'
 import { whyNoChromium } from '../support/pages/browser.ts'
 import { confirm, openDashboard } from '../support/pages/dashboard-page.ts'
 import { startEnrollingNode } from '../support/piko/enrollment.ts'
+import { startServer } from '../support/piko/piko.ts'
 import { listenOn } from '../support/piko/sdk.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
+import { TestCa } from '../support/tls/certificates.ts'
 
 /** The dashboard's Security page, in a real browser. */
 
@@ -15,7 +18,9 @@ test("a token is revoked from its tunnel's row or from Security, and restored", 
   const node = await startEnrollingNode('n1', [`--upstream.auth.hmac-secret-key=${key.verifier}`])
   for (const name of ['a', 'b']) {
     const token = await signToken(key, { sub: `user-${name}`, jti: `token-${name}` })
-    await listenOn('shop', { url: node.url, token, name })
+    const listener = await listenOn('shop', { url: node.url, token, name })
+    // The node refuses the listener once its token is revoked.
+    listener.on('error', () => {})
   }
   const url = `http://127.0.0.1:${node.addresses.admin.port}/ui/#`
   const dashboard = await openDashboard(`${url}/endpoints/shop`)
@@ -40,4 +45,22 @@ test("a token is revoked from its tunnel's row or from Security, and restored", 
   await dialog.waitFor({ state: 'detached' })
   expect((await node.api.get('listRevocations')).revocations).toHaveLength(1)
   expect(dashboard.faults).toEqual([])
+})
+
+test("the page shows a port's certificate, and whether each key set has loaded", async () => {
+  const [working, broken] = [await KeyServer.start(), await KeyServer.start()]
+  working.serve({ a: makeSigningKey('ES256'), b: makeSigningKey('ES256') })
+  broken.say('', 500)
+  const { cert, key } = new TestCa().issue({ daysLeft: 20 })
+  const { addresses } = await startServer([
+    `--proxy.tls.cert=${cert}`,
+    `--proxy.tls.key=${key}`,
+    `--proxy.auth.jwks.endpoint=${working.url}`,
+    `--upstream.auth.jwks.endpoint=${broken.url}`,
+  ])
+  const { page } = await openDashboard(`http://127.0.0.1:${addresses.admin.port}/ui/#/security`)
+  const item = (hasText: string | RegExp) => page.getByRole('listitem').filter({ hasText })
+  await item(/^proxy port.*expires in (19|20) d/).waitFor()
+  await item(working.url.href).getByText('2 keys').waitFor()
+  expect(await item(broken.url.href).innerText()).toContain('failed to load')
 })

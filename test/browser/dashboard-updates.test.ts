@@ -8,7 +8,7 @@ import { whyNoChromium } from '../support/pages/browser.ts'
 import { openDashboard } from '../support/pages/dashboard-page.ts'
 import { startMember } from '../support/piko/cluster.ts'
 import { makeRelease } from '../support/piko/releases.ts'
-import { FAILURE, STATUS } from '../support/piko/updating-agent.ts'
+import { FAILURE, startUpdatingAgent, STATUS } from '../support/piko/updating-agent.ts'
 import { WAIT_TIMEOUT_MS } from '../support/runner/eventually.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
@@ -102,4 +102,16 @@ test('the Updates page shows rollouts, versions, and each failure as text', asyn
   await page.getByText(`The update to ${VERSION} failed (not-connected).`).waitFor()
   expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(360)
   expect(dashboard.faults).toEqual([])
+})
+
+test("the Updates page follows the status that a running agent's updater writes", async () => {
+  const { addresses } = await startMember('n1')
+  const flags = [`--connect.url=http://127.0.0.1:${addresses.upstream.port}`]
+  const agent = startUpdatingAgent('pump-1', flags, { ...STATUS, failure: FAILURE })
+  await agent.program.line(/connected/)
+  const { page } = await openDashboard(`http://127.0.0.1:${addresses.admin.port}/ui/#/updates`)
+  const failures = page.getByRole('table', { name: 'Failed updates' })
+  expect(await failures.innerText()).toContain(FAILURE.message)
+  agent.report(STATUS)
+  await failures.waitFor({ state: 'detached' })
 })
