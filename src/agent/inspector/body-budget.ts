@@ -3,7 +3,7 @@ export const BODY_BYTES_MAX = 64 * 1024
 /** The highest limit that the user can set for a request body. */
 export const BODY_LIMIT_MAX = 25 * 1024 * 1024
 const LARGE_TOTAL_BYTES_MAX = 128 * 1024 * 1024
-/** Thousands of requests can be in flight, so their bodies' first BODY_BYTES_MAX share this much. */
+/** What the bodies in flight share for their first BODY_BYTES_MAX. There can be thousands. */
 export const IN_FLIGHT_BYTES_MAX = 4 * 1024 * 1024
 
 interface Truncatable {
