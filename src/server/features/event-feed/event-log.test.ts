@@ -73,3 +73,21 @@ test('EventLog: subscribers get each event once, even if a peer still has an evi
   log.addMissed([event('too-old', 1), ...events])
   expect([batches, idsOf(log.all())]).toEqual([['a', 'b', 'c'], 'bc'])
 })
+
+test('EventLog: a cursor from one side of a partition gets the events of the other side', () => {
+  const at = (id, seconds, type = 'token.revoked') => ({
+    ...event(id, seconds * 1_000),
+    type,
+    subject: 'n3',
+  })
+  const [old, lost] = [at('o', 10), at('u', 105, 'node.unreachable')]
+  const [cutOff, cursor] = [at('c', 102), at('p', 170)]
+  const [returned, later] = [at('r', 180, 'node.returned'), at('l', 300)]
+  const log = new EventLog('l3')
+  for (const added of [old, cutOff]) log.add(added)
+  log.addMissed([lost, cursor])
+  for (const added of [returned, later]) log.add(added)
+  const otherLog = new EventLog('l1')
+  expect(idsOf(log.getEventsAfter(otherLog.getPosition(cursor)))).toBe('curl')
+  expect(idsOf(log.getEventsAfter(otherLog.getPosition(later)))).toBe('')
+})

@@ -13,6 +13,9 @@ export const EVENTS_MAX = 5_000
  */
 const OVERLAP_MS = 10_000
 
+/** How long it may take to notice a partition, or to sync the logs after one. */
+const PARTITION_MARGIN_MS = 30_000
+
 /** Receives the events that a broadcast or a sync (`isSynced`) has added to the log. */
 type EventLogSubscriber = (events: readonly PikoEvent[], isSynced: boolean) => void
 
@@ -116,6 +119,26 @@ export function omitSeenEvents(
 ): readonly PikoEvent[] {
   const [id] = position.split('.')
   const index = events.findIndex((event) => event.id === id)
-  const sinceMs = (events[index]?.timeMs ?? 0) - OVERLAP_MS
+  const seenMs = events[index]?.timeMs ?? 0
+  const sinceMs = Math.min(seenMs - OVERLAP_MS, findPartitionStartMs(events, seenMs))
   return events.filter(({ timeMs }, i) => i > index || (i < index && timeMs >= sinceMs))
+}
+
+/**
+ * Returns when the earliest partition began that was in progress at `atMs` and has healed since, or
+ * Infinity. A log of that time lacked the other side's events.
+ */
+function findPartitionStartMs(events: readonly PikoEvent[], atMs: number): number {
+  const unreachableSinceMs = new Map<string, number>()
+  let startMs = Infinity
+  const nodeEvents = events.filter(({ type }) => type.startsWith('node.'))
+  for (const { type, subject, timeMs } of nodeEvents.toSorted((a, b) => a.timeMs - b.timeMs)) {
+    const sinceMs = unreachableSinceMs.get(subject)
+    if (type === 'node.unreachable') unreachableSinceMs.set(subject, sinceMs ?? timeMs)
+    if (sinceMs === undefined || (type !== 'node.returned' && type !== 'node.joined')) continue
+    unreachableSinceMs.delete(subject)
+    if (sinceMs - PARTITION_MARGIN_MS <= atMs && atMs <= timeMs + PARTITION_MARGIN_MS)
+      startMs = Math.min(startMs, sinceMs - PARTITION_MARGIN_MS)
+  }
+  return startMs
 }
