@@ -318,7 +318,7 @@ test.each(['one node', 'two nodes'])('agents that share a name count on %s', asy
 
   outdated.report(failed)
   await expectRollout(/degraded[^]*1 updated, 0 pending, 1 failed[^]*clone: not-connected/)
-  expect((await piko('device list --search update-failed')).stdout).toContain('clone')
+  expect((await piko('device list --search update-failed')).stdout).toMatch(/clone.*not-connected/)
   expect((await api.get('listEvents', { query: { types: 'update.*' } })).events).toMatchObject([
     { subject: 'clone', data: { running_version: UPDATED.previous.version } },
   ])

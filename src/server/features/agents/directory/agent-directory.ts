@@ -316,7 +316,10 @@ class AgentDirectory implements AgentLookup {
     unreachable: ReadonlySet<string> | undefined,
   ): ListedAgentDocument {
     const { tenantId, record, presences, lastKnown } = row
-    const { version = '', platform = '', address = '', listeners = [], update } = row.lastSeen ?? {}
+    const { platform = '', address = '', listeners = [] } = row.lastSeen ?? {}
+    // Of the machines that share a name, one whose update failed must not be hidden.
+    const failedReport = row.reports.find((report) => report.update.failure !== undefined)
+    const { version = '', update } = failedReport ?? row.lastSeen ?? {}
     const pendingApproval = record?.state === 'pending' ? record.waiting : undefined
     const labels = row.getLabels(listeners)
     const lastSeenAtMs = Math.max(
