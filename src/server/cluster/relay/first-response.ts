@@ -97,11 +97,12 @@ export class FirstResponseHandler implements StreamHandler {
     this.upstream = upstream
     if (upstream.isBusy === true) relayStream.confirm()
     let splicedHandlers = this.withTracing(spliceStreams(relayStream, tunnel))
-    if (kind === 'request' && this.method !== 'GET' && tunnel.isResumePath !== true) {
+    if (kind === 'request' && tunnel.isResumePath !== true) {
       splicedHandlers = guardLateUpload({
         relayStream,
         tunnel,
-        ...splicedHandlers,
+        handlerA: splicedHandlers.handlerA,
+        handlerB: splicedHandlers.handlerB,
         isUpgraded: () => this.connection !== undefined,
         isDraining: () => upstream.isActive === false,
       })

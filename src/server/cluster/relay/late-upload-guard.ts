@@ -21,26 +21,51 @@ interface GuardedSplice extends SplicedHandlers {
  * connection would stay open. Returns the splice's new handlers.
  */
 export function guardLateUpload(splice: GuardedSplice): SplicedHandlers {
-  const { relayStream, tunnel, handlerA, handlerB, isUpgraded, isDraining } = splice
-  const isAnswered = (): boolean => tunnel.peerEnded && !tunnel.isClosed && !isUpgraded()
-  const guard = (handler: StreamHandler): StreamHandler => ({
-    data: (bytes) => {
-      handler.data(bytes)
-      if (!isAnswered() || !isDraining()) return
-      tunnel.reset()
-      handlerB.reset(new YamuxError('ended'))
-      relayStream.finish()
-    },
-    end: () => {
-      handler.end()
-      // Unlike `end`, `finish` gives up if the listener never reads the queued bytes.
-      if (isAnswered() && relayStream.peerEnded && tunnel.queuedBytes > 0) tunnel.finish()
-    },
-    drain: () => handler.drain(),
-    onUnresponsive: (error) => handler.onUnresponsive?.(error),
-    reset: (error) => handler.reset(error),
-  })
-  const guarded = { handlerA: guard(handlerA), handlerB: guard(handlerB) }
-  relayStream.attach(guarded.handlerA)
-  return guarded
+  const handlerA = new GuardedHandler(splice, splice.handlerA)
+  splice.relayStream.attach(handlerA)
+  return { handlerA, handlerB: new GuardedHandler(splice, splice.handlerB) }
+}
+
+/** Checks the upload after each event of one stream, since either stream may end first. */
+class GuardedHandler implements StreamHandler {
+  private readonly splice: GuardedSplice
+  private readonly handler: StreamHandler
+
+  constructor(splice: GuardedSplice, handler: StreamHandler) {
+    this.splice = splice
+    this.handler = handler
+  }
+
+  data(bytes: Uint8Array): void {
+    this.handler.data(bytes)
+    const { relayStream, tunnel, handlerB, isDraining } = this.splice
+    if (!this.isAnswered || !isDraining()) return
+    tunnel.reset()
+    handlerB.reset(new YamuxError('ended'))
+    relayStream.finish()
+  }
+
+  end(): void {
+    this.handler.end()
+    const { relayStream, tunnel } = this.splice
+    // Unlike `end`, `finish` gives up if the listener never reads the queued bytes.
+    if (this.isAnswered && relayStream.peerEnded && tunnel.queuedBytes > 0) tunnel.finish()
+  }
+
+  drain(): void {
+    this.handler.drain()
+  }
+
+  onUnresponsive(error: YamuxError): void {
+    this.handler.onUnresponsive?.(error)
+  }
+
+  reset(error: YamuxError): void {
+    this.handler.reset(error)
+  }
+
+  private get isAnswered(): boolean {
+    const { tunnel, isUpgraded } = this.splice
+    return tunnel.peerEnded && !tunnel.isClosed && !isUpgraded()
+  }
 }
