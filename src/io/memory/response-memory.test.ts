@@ -58,8 +58,12 @@ describe('ResponseMemory', () => {
   })
 
   test("one service's long polls leave room for a few requests to another", () => {
-    const { fill } = createAgent({ canSetBuffers: false })
+    const { state, memory, fill } = createAgent({ canSetBuffers: false })
     fill()
+    expect(fill()).toHaveLength(4)
+    // Stalled uploads fill the memory while they hold their reservations.
+    state.usedMib = 210
+    memory.expireSample()
     expect(fill()).toHaveLength(4)
   })
 

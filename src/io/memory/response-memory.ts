@@ -48,7 +48,7 @@ export class ResponseMemory {
   /** Whether a request may be sent now. If not, it must wait in `enqueue`. */
   mayStart(service: AwaitedService): boolean {
     if (this.fitsReserve) return true
-    if (service.awaitedCount < PRIORITY_REQUESTS_MAX) return this.staysBelow('reset')
+    if (service.awaitedCount < PRIORITY_REQUESTS_MAX) return !this.memory.hasReached('reset')
     return this.queue.size === 0 && this.staysBelow('refuse')
   }
 
