@@ -35,7 +35,7 @@ async function startNode(nodeId: 'n1' | 'n2', clusterStartMs = 1_000) {
     hasAbsentPeer: () => false,
     settleMs: 0,
   })
-  onTestFinished(() => events.close())
+  onTestFinished(() => events.stop())
   await events.start({ online: [], unshared: [] })
   const addPeer = (id: string) => {
     table.addNode(id, `${id}:8003`, 0)
@@ -123,4 +123,14 @@ test('ClusterEvents: a sync of outdated or consistent events causes no new event
   ])
   await vi.advanceTimersByTimeAsync(10_000)
   expect(ids.shop).toHaveLength(1)
+})
+
+test('ClusterEvents: a change during the final save is left to the next process', async () => {
+  const { events, ids, setUpstreams } = await startNode('n1')
+  setUpstreams('shop', 1)
+  events.stop()
+  setUpstreams('shop', 0)
+  await vi.advanceTimersByTimeAsync(10_000)
+  expect(ids.shop).toHaveLength(1)
+  expect(events.getSavedEvents()?.online).toMatchObject([{ name: 'shop' }])
 })

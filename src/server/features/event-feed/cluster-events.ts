@@ -69,6 +69,7 @@ export class ClusterEvents implements ClusterTableWatcher {
   private readonly unsharedEvents = new BoundedMap<string, LastEvent>(OFFLINE_ENDPOINTS_MAX)
   /** Whether `unsharedEvents` has events from disk that a peer may never have received. */
   private needsReview = false
+  private isStopped = false
   private readonly startedMs = Date.now()
   private readonly timer: NodeJS.Timeout
 
@@ -77,7 +78,7 @@ export class ClusterEvents implements ClusterTableWatcher {
     const { table, bus, log, nodeOrder, isIsolated, settleMs } = options
     this.changes = new ClusterChanges({
       settleMs,
-      getRank: () => (isIsolated() ? undefined : nodeOrder.rank),
+      getRank: () => (this.isStopped || isIsolated() ? undefined : nodeOrder.rank),
       hasUnsyncedPeer: options.hasUnsyncedPeer,
       getEpoch: (subject) => getEpoch(subject, nodeOrder),
       emit: (change) => this.emit(change),
@@ -130,7 +131,12 @@ export class ClusterEvents implements ClusterTableWatcher {
     return { online, unshared: [...this.unsharedEvents.values()] }
   }
 
-  close(): void {
+  /**
+   * Stops emitting events. An event that followed the webhook queues' final save would count as
+   * reported, but never be delivered. A peer or the next process reports the change instead.
+   */
+  stop(): void {
+    this.isStopped = true
     clearInterval(this.timer)
   }
 
