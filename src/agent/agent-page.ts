@@ -1,3 +1,4 @@
+import { randomBytes, timingSafeEqual } from 'node:crypto'
 import { headerValue, type RawHeaders } from '#core/http/headers.ts'
 import { HeaderLogFilter } from '#io/log/header-log-filter.ts'
 import type { LocalRequest, Reply } from '#io/net/edge/local-request.ts'
@@ -43,6 +44,7 @@ import type { ActiveListener } from './listener-set.ts'
 import { NetworkListener } from './network/network-listener.ts'
 import { parseServiceAddress } from './service/service-address.ts'
 
+const SECRET_PREFIX = /^\/[\da-f]{32}/
 const CONTENT_PATH = /^requests\/(\d{1,15})$/
 const REPLAY_PATH = /^requests\/(\d{1,15})\/repeat$/
 
@@ -56,13 +58,13 @@ const PUBLISHED_ERROR = requestError(
   'bodies are hidden because a proxy or tunnel forwards to this page',
 )
 
+const USER_REMEDY = 'connect as the user who runs the agent or as root'
 const NOT_OWNER_MESSAGES = {
-  'other-user': 'this inspector belongs to another user',
-  unknown: 'the inspector cannot tell which user is connecting',
+  'other-user': `this inspector belongs to another user; ${USER_REMEDY}`,
+  unknown: `the inspector cannot tell which user is connecting; ${USER_REMEDY}`,
+  unsupported: 'open the URL that the agent printed or logged when it last started',
 } as const
-const NOT_OWNER_REMEDY =
-  'connect as the user who runs the agent or as root; piko http admits every local user with ' +
-  '--inspector-users all'
+const ALL_USERS_HINT = 'piko http admits every local user with --inspector-users all'
 
 const EDIT_DENIED_ERROR = requestError(
   403,
@@ -85,6 +87,7 @@ export type InspectorUsers = 'owner' | 'all'
 export interface AgentPageOptions {
   /** Defaults to `owner`. */
   readonly users?: InspectorUsers | undefined
+  readonly ownerCheck?: OwnerCheck
   readonly files: Readonly<Record<string, StaticFile>>
   readonly listeners: () => readonly ActiveListener[]
   readonly history: RequestHistory
@@ -96,31 +99,45 @@ export interface AgentPageOptions {
 /**
  * The agent's status page. Shows tunnels, service health and recent requests, which can be replayed
  * against the service. The page exposes full requests, so only its owner may open it, locally.
+ * Where the system does not identify users, the owner is whoever knows the secret in the URL.
  */
 export class AgentPage {
   /** Maps endpoint IDs to the URLs that `piko http` has printed. */
   readonly sharedUrls = new Map<string, string>()
   private readonly options: AgentPageOptions
   private readonly pages: StaticPages
-  private readonly ownerCheck = new OwnerCheck()
+  private readonly ownerCheck: OwnerCheck
+  /** The secret is in the path, because browsers send a cookie to every port of localhost. */
+  private readonly secretPrefix = `/${randomBytes(16).toString('hex')}`
   private readonly headerSelection = new HeaderLogFilter({ allowList: ['*'], blockList: [] })
   private runningReplays = 0
 
   constructor(options: AgentPageOptions) {
     this.options = options
     this.pages = new StaticPages(options.files)
+    this.ownerCheck = options.ownerCheck ?? new OwnerCheck()
+  }
+
+  /** Returns what precedes `/ui/` in the owner's URL. Call it once the port is open. */
+  async getPathPrefix(): Promise<string> {
+    const needsSecret = this.options.users !== 'all' && !(await this.ownerCheck.isSupported())
+    return needsSecret ? this.secretPrefix : ''
   }
 
   async respond(request: LocalRequest): Promise<Reply> {
-    const [path = ''] = request.url.split('?')
+    const [prefix = ''] = SECRET_PREFIX.exec(request.url) ?? []
+    const [path = ''] = request.url.slice(prefix.length).split('?')
+    if (prefix !== '' && path === '') return localReply(302, { location: `${prefix}/ui/` })
     if (path === '/' || path === '/ui') return REDIRECT_TO_UI
     if (!path.startsWith(PAGES_PATH)) return localReply(404)
     if (!isLocalRequest(request) || isCrossOriginRequest(request)) return NOT_LOCAL_ERROR
     const { workers, users } = this.options
-    if (users !== 'all') {
+    const hasSecret =
+      prefix !== '' && timingSafeEqual(Buffer.from(prefix), Buffer.from(this.secretPrefix))
+    if (users !== 'all' && !hasSecret) {
       const identity = await this.ownerCheck.identify(request.socket)
       if (identity !== 'owner')
-        return requestError(403, `${NOT_OWNER_MESSAGES[identity]}; ${NOT_OWNER_REMEDY}`)
+        return requestError(403, `${NOT_OWNER_MESSAGES[identity]}; ${ALL_USERS_HINT}`)
     }
     const name = path.slice(PAGES_PATH.length)
     if (name === 'state') {

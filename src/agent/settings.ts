@@ -119,7 +119,8 @@ const commonFields = {
         help:
           'Whether to serve a status page at /ui/ that shows the tunnels and the last 100 ' +
           'requests with their bodies, and can replay them. The page is served only if bind_addr ' +
-          "is a loopback address. On Linux, it admits only the agent's user and root.",
+          "is a loopback address. On Linux, it admits only the agent's user and root. " +
+          'On other systems, its URL contains a secret, and is logged at startup.',
       }),
     },
     { help: 'The agent’s port for Prometheus and health checks.' },

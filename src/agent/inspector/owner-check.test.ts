@@ -21,7 +21,7 @@ test.each([
   ['an unlisted client', 'unknown', [SERVER], false],
   ['an unlisted client on WSL', 'owner', [SERVER], true],
   ['a reset connection on WSL', 'unknown', [LISTENER], true],
-  ['a system without socket tables', 'owner', [], false],
+  ['a system without socket tables', 'unsupported', [], false],
   ['a failed read', 'unknown', undefined, false],
 ])('OwnerCheck: %s counts as %s', async (_name, identity, rows, isWsl) => {
   const readSockets = async () => rows ?? Promise.reject(new Error('too many open files'))

@@ -7,8 +7,11 @@ import type { HostPort } from '#std/host-port.ts'
 const LOOKUPS_MAX = 3
 const ESTABLISHED = '01'
 
-/** `unknown` means that this system identifies its users, but did not identify this one. */
-export type PeerIdentity = 'owner' | 'other-user' | 'unknown'
+/**
+ * `unknown` means that this system identifies its users, but did not identify this one.
+ * `unsupported` means that it identifies none, as on macOS, Windows and WSL 1.
+ */
+export type PeerIdentity = 'owner' | 'other-user' | 'unknown' | 'unsupported'
 
 type Connection = Pick<Socket, 'localAddress' | 'localPort' | 'remoteAddress' | 'remotePort'>
 
@@ -21,7 +24,7 @@ export interface OwnerCheckSystem {
 
 /**
  * Tells whether a loopback connection comes from the user who started this process, by finding the
- * client's socket in Linux's socket tables. On a system without them, every user counts as owner.
+ * client's socket in Linux's socket tables.
  */
 export class OwnerCheck {
   private readonly system: OwnerCheckSystem
@@ -31,6 +34,12 @@ export class OwnerCheck {
 
   constructor(system = describeSystem()) {
     this.system = system
+  }
+
+  /** Whether this system identifies its users. Call it only while this process is listening. */
+  async isSupported(): Promise<boolean> {
+    const rows = await this.readSockets().catch(() => undefined)
+    return rows?.length !== 0
   }
 
   async identify(connection: Connection): Promise<PeerIdentity> {
@@ -48,7 +57,7 @@ export class OwnerCheck {
     for (let lookup = 0; lookup < LOOKUPS_MAX; lookup++) {
       rows = await this.readSockets()
       // Working tables list at least our listening socket. Those of WSL 1 are always empty.
-      if (rows.length === 0) return 'owner'
+      if (rows.length === 0) return 'unsupported'
       const socket = findSocket(rows, client, server)
       if (socket === undefined) continue
       // A socket that its process has closed has no inode, and may be listed as root's.

@@ -69,7 +69,7 @@ export const httpShareFlags = section({
         : 'the inspector listens only on loopback',
   }),
   inspectorUsers: choice(['owner', 'all'], {
-    help: 'Which local users may open the inspector. Enforced on Linux.',
+    help: 'Which local users may open the inspector.',
   }),
   inspectorMaxBodyBytes: bytes({
     default: BODY_BYTES_MAX,
