@@ -82,7 +82,7 @@ export class NodeCalls implements Calls {
     }
     const node = table.node(nodeId)
     if (node?.status !== 'reachable') {
-      throw new NodeCallError('unknown-node', `node ${nodeId} is not in reach`)
+      throw new NodeCallError('unknown-node', `node ${nodeId} is unreachable`)
     }
     if (!hasAnnounced(node)) {
       throw new NodeCallError('unsupported', `node ${nodeId} has not announced itself yet`)

@@ -133,7 +133,7 @@ export class UsageView implements UsageReader {
   private listUnreachable(): MissingNode[] {
     return Array.from(this.table.nodes())
       .filter(({ status }) => status === 'unreachable')
-      .map(({ id }) => ({ id, error: `node ${id} is not in reach` }))
+      .map(({ id }) => ({ id, error: `node ${id} is unreachable` }))
   }
 }
 

@@ -24,7 +24,7 @@ import type { Machine, RecordWorld } from '../records/record-world.ts'
 import { SimDisk } from '../records/sim-disk.ts'
 import { type NodeWatch, SimNode } from '../records/sim-node.ts'
 
-const OUT_OF_REACH = { status: 503, error: 'the registrar is out of reach' }
+const UNREACHABLE = { status: 503, error: 'the registrar is unreachable' }
 
 /** A `state_dir` that also holds the votes of its node. */
 export class VotingDisk extends SimDisk {
@@ -120,7 +120,7 @@ export class EnrollingNode extends SimNode {
 
   /** Resolves with `enrolled`, or with the status and the text of the refusal. Never rejects. */
   async enroll(applicant: EnrollmentRequest): Promise<string> {
-    const outcome = await this.calls.call(this.id, ENROLL_CALL, applicant).catch(() => OUT_OF_REACH)
+    const outcome = await this.calls.call(this.id, ENROLL_CALL, applicant).catch(() => UNREACHABLE)
     return 'error' in outcome ? `${outcome.status} ${outcome.error}` : 'enrolled'
   }
 

@@ -144,7 +144,7 @@ export class RecordWorld {
     timeoutMs = CALL_TIMEOUT_MS,
   ): Promise<never> {
     const known = from.process.table.node(to)
-    if (known?.status !== 'reachable') throw new NodeCallError('unknown-node', 'not in reach')
+    if (known?.status !== 'reachable') throw new NodeCallError('unknown-node', 'unreachable')
     if (!hasAnnounced(known)) throw new NodeCallError('unsupported', 'takes no calls')
     if (this.failingCalls.has(name)) throw new NodeCallError('lost', 'connection reset')
     this.callCounts.set(name, (this.callCounts.get(name) ?? 0) + 1)

@@ -152,7 +152,7 @@ export class TokenExchange {
       logger
         .child('enrollment')
         .debug('the registrar is unreachable', { reason: describeError(error) })
-      return createTemporaryRejection(503, 'the node that decides enrollments is out of reach')
+      return createTemporaryRejection(503, 'the node that decides enrollments is unreachable')
     })
   }
 

@@ -279,7 +279,7 @@ export class RecordReplicator {
     for (const { id, status } of this.getKnownPeers()) {
       if (targets.includes(id)) continue
       const error =
-        status === 'reachable' ? 'it has not fetched the change yet' : `node ${id} is not in reach`
+        status === 'reachable' ? 'it has not fetched the change yet' : `node ${id} is unreachable`
       missingNodes.push({ id, error })
     }
     for (const id of this.options.getLostIds?.() ?? [])
