@@ -15,6 +15,7 @@ import { formatHostPort, type HostPort } from '#std/host-port.ts'
 import type { Stream, StreamHandler } from '#core/yamux/session.ts'
 import { ConnectionListener, type ConnectionListenerOptions } from '../connection-listener.ts'
 import { INVALID_SERVICE_HOST_HINT } from '../service/header-rejection-detector.ts'
+import { createLowMemoryWarning } from '../service/memory-admission.ts'
 import { NetworkDialer, type NetworkResolvers } from './network-dialer.ts'
 import { NetworkGate, type AdmittedConnection, type AllowlistSettings } from './network-gate.ts'
 import type { NetworkService } from './network-service.ts'
@@ -65,6 +66,7 @@ export class NetworkListener extends ConnectionListener {
         this.logFailure(failure, service.target, toLogFields(service, stream)),
       onInvalidHost: (service, stream) =>
         this.warn(INVALID_SERVICE_HOST_HINT, toLogFields(service, stream)),
+      onLowMemory: createLowMemoryWarning(options.logger, tunnel.endpointId),
       onClosed: () => this.notifyIfIdle(),
     })
   }

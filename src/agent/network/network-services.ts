@@ -30,6 +30,8 @@ export interface NetworkServicesOptions {
   readonly onFailure: (service: NetworkService, failure: ServiceFailure, stream: Stream) => void
   /** Called once for a service that answers 400 to a Host header that is not a valid host name. */
   readonly onInvalidHost: (service: NetworkService, stream: Stream) => void
+  /** Called when a request has to wait for memory for its response. */
+  readonly onLowMemory: () => void
   /** Called when a request finishes. */
   readonly onClosed: () => void
 }
@@ -117,6 +119,7 @@ export class NetworkServices {
         if (failure.cause === 'service_unreachable') service.recordResult(failure.reason)
         this.options.onFailure(service, failure, stream)
       },
+      onLowMemory: this.options.onLowMemory,
       forbidden: (reason) => service.recordResult(reason),
       onClosed: (closedExchange) => {
         this.exchanges.remove(closedExchange)

@@ -1,15 +1,34 @@
 import { getDeclaredLength } from '#core/http1/body/body-framing.ts'
 import { AGENT_MEMORY_ERROR } from '#core/protocol/error-strings.ts'
 import type { Stream } from '#core/yamux/stream.ts'
+import type { Logger } from '#io/log/logger.ts'
 import { isSmallBody } from '#io/mux/buffer-budget.ts'
 import { CLIENT_BUDGET } from '#io/mux/client-budget.ts'
 import { ERROR_REPLIES, type LocalReply } from '#io/net/http/local-reply.ts'
+import { RepeatFilter } from '#std/repeat-filter.ts'
 import { getSender } from './request-sender.ts'
 import type { ServiceRequest } from './service-request.ts'
 
 export const LOW_MEMORY_REPLY: LocalReply = {
   ...ERROR_REPLIES.lowMemory,
   error: AGENT_MEMORY_ERROR,
+}
+
+const LOW_MEMORY_HINT =
+  'the agent has no room for more unanswered requests, such as long polls; raise its memory limit'
+const WARNING_INTERVAL_MS = 60_000
+
+/** Returns a function that logs, at most once a minute, that a listener's requests have to wait. */
+export function createLowMemoryWarning(
+  logger: Pick<Logger, 'warn'> | undefined,
+  endpointId: string,
+): () => void {
+  const filter = new RepeatFilter(WARNING_INTERVAL_MS)
+  const fields = { 'endpoint-id': endpointId, advice: LOW_MEMORY_HINT }
+  return () => {
+    if (filter.isNew(endpointId, performance.now()))
+      logger?.warn('requests wait for memory', fields)
+  }
 }
 
 /** Decides whether the agent has the memory for a new request. */
@@ -35,6 +54,10 @@ export function admitResponse(
 
 /** Names the client that the stream's buffers are charged to. Small requests skip that work. */
 function setClient(stream: Stream, request: ServiceRequest): void {
+  stream.client ||= getClientKey(request)
+}
+
+export function getClientKey(request: ServiceRequest): string {
   const { address, forwardedFor } = getSender(request)
-  stream.client ||= forwardedFor || address
+  return forwardedFor || address
 }

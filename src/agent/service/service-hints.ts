@@ -26,9 +26,6 @@ export const CONNECTION_LIMIT_HINT =
   'the service refused a connection while others were open; if it has few sockets, set or lower ' +
   '--http-client.max-conns (http_client.max_conns in the configuration file)'
 
-export const LOW_MEMORY_HINT =
-  'the agent has no room for more unanswered requests, such as long polls; raise its memory limit'
-
 /** Infers from an HTTP service's responses that the listener needs different settings. */
 export class ServiceHints {
   /** Whether a service that is addressed with http:// has completed a TLS handshake. */

@@ -92,8 +92,9 @@ export class ResponseMemory {
     this.memory.sockets?.enlarge(socket)
     this.countAsOrdinary(socket)
     // The reservation lasts until a sample shows what the larger buffer holds.
-    const release = this.reserve({ isTls: false, awaitedCount: 0 }, false)
-    setTimeout(release, SAMPLE_INTERVAL_MS.max).unref()
+    const { ordinary } = RESPONSE_BYTES
+    this.reservedBytes += ordinary
+    setTimeout(() => (this.reservedBytes -= ordinary), SAMPLE_INTERVAL_MS.max).unref()
     return true
   }
 
