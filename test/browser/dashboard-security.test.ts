@@ -27,6 +27,9 @@ test("a token is revoked from its tunnel's row or from Security, and restored", 
   const { page } = dashboard
   const dialog = page.getByRole('dialog')
   const revoke = async (command: string) => {
+    await dialog.getByLabel('Tenant').fill('*')
+    await dialog.getByRole('button', { name: 'Preview' }).click()
+    await dialog.getByText('No tenant: 1 tunnel of shop').waitFor()
     expect(await dialog.locator('.command code').textContent()).toBe(command)
     await dialog.getByRole('button', { name: 'Revoke' }).click()
     await dialog.getByText('This closed 1 tunnel.').waitFor()
@@ -45,6 +48,49 @@ test("a token is revoked from its tunnel's row or from Security, and restored", 
   await dialog.waitFor({ state: 'detached' })
   expect((await node.api.get('listRevocations')).revocations).toHaveLength(1)
   expect(dashboard.faults).toEqual([])
+})
+
+test('a revocation covers every tenant only by choice, after listing its tunnels', async () => {
+  const key = makeSigningKey('HS256')
+  const node = await startEnrollingNode('n1', [`--upstream.auth.hmac-secret-key=${key.verifier}`])
+  const connect = async (endpoint, sub, tenantId) => {
+    const token = await signToken(key, { sub, piko: { tenant_id: tenantId } })
+    const listener = await listenOn(endpoint, { url: node.url, token, tenantId })
+    listener.on('error', () => {})
+  }
+  for (const id of ['acme', 'globex']) await node.api.get('putTenant', { params: { id }, body: {} })
+  await connect('gw', 'gateway')
+  await connect('gw', 'gateway', 'acme')
+  await connect('other', 'gateway-2', 'acme')
+  const url = `http://127.0.0.1:${node.addresses.admin.port}/ui/#/endpoints/gw`
+  const dashboard = await openDashboard(url)
+  const { page } = dashboard
+  const dialog = page.getByRole('dialog')
+  const effect = dialog.getByRole('region', { name: 'Effect' })
+  const press = async (name) => dialog.getByRole('button', { name }).click()
+  await page.getByRole('button', { name: 'Revoke token' }).click()
+  await dialog.locator('[type=submit]').click()
+  expect(await dialog.getByLabel('Tenant').and(page.locator(':invalid')).count()).toBe(1)
+
+  await dialog.getByLabel('Tenant').fill('acme')
+  await press('Preview')
+  await effect.getByText('Tenant acme: 1 tunnel of gw').waitFor()
+  expect(await effect.innerText()).not.toMatch(/No tenant|every tenant/)
+
+  await dialog.getByLabel('Tenant').fill('*')
+  await press('Preview')
+  await effect.getByText('the subject "gateway" in every tenant').waitFor()
+  expect(await effect.innerText()).toContain(
+    'No tenant: 1 tunnel of gw\nTenant acme: 1 tunnel of gw\n',
+  )
+  expect(await dashboard.findAccessibilityFaults()).toEqual([])
+  await connect('late', 'gateway', 'globex')
+  await press('Revoke')
+  await dialog.getByText('the effect has changed').waitFor()
+  await effect.getByText('Tenant globex: 1 tunnel of late').waitFor()
+  expect((await node.api.get('listRevocations')).revocations).toEqual([])
+  await press('Revoke')
+  await dialog.getByText('This closed 3 tunnels.').waitFor()
 })
 
 test("the page shows a port's certificate, and whether each key set has loaded", async () => {
