@@ -25,18 +25,6 @@ export function isRequired(spec: FormSpec, field: FormField): boolean {
   return spec.fields?.[field.name]?.isRequired ?? (field.isRequired && !field.schema.items?.enum)
 }
 
-/** Whether a resource differs from the version that the form shows. `since` covers hidden keys. */
-export function hasChanged(
-  { initial }: FormSpec,
-  { fields }: FormOperation,
-  current: Values | undefined,
-): boolean {
-  const names = ['since', ...fields.map(({ name }) => name)]
-  return (
-    !current || names.some((name) => formatInput(current[name]) !== formatInput(initial?.[name]))
-  )
-}
-
 /**
  * Returns the values to send, or throws an error that names the invalid field. A PATCH contains
  * only the changed fields, so values that the API masks or omits are preserved.

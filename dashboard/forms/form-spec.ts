@@ -45,8 +45,8 @@ export interface FormSpec {
   readonly adaptCommand?: (values: Values) => { command: string; values: Values } | undefined
   /** Chooses the `argument` field if the user leaves it empty. */
   readonly chooseName?: (api: ApiClient, values: Values) => Promise<string>
-  /** For an edit: fetches what `initial` would be now. If that differs, nothing is saved. */
-  readonly fetchCurrent?: (api: ApiClient) => Promise<Values | undefined>
+  /** For an edit or a deletion: rejects if the object has changed since the form was opened. */
+  readonly checkVersion?: (api: ApiClient) => Promise<void>
   /** Runs after the request has succeeded. Must not reject. */
   readonly after?: (api: ApiClient, values: Values) => Promise<void>
   /** Returns the effect, if the user must see it before the request is sent. */

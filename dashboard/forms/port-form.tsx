@@ -1,6 +1,7 @@
 import type { JSX } from 'preact'
 import type { PortDocument } from '#server/features/ports/port-operations.ts'
 import { formatHostPort } from '#std/host-port.ts'
+import { assertUnchanged } from '../api/assert-unchanged.ts'
 import { warnIfUnknownEndpoint } from '../api/unknown-endpoint.ts'
 import { formatEndpoint } from '../pages/access-parts.tsx'
 import { Command } from '../parts/command.tsx'
@@ -64,10 +65,18 @@ export function PortActions({ port }: { port: PortDocument }): JSX.Element {
     command: 'port close',
     argument: 'port',
     fixed: { port: String(port.port) },
+    checkVersion: async (api) =>
+      assertUnchanged<{ ports: PortDocument[] }>(api, '/ports', [getVersion(port)], ({ ports }) =>
+        ports.filter((current) => current.port === port.port).map(getVersion),
+      ),
   })
   return (
     <span class="actions">
       <FormButton label="Close" getSpec={getSpec} />
     </span>
   )
+}
+
+function getVersion(port: PortDocument): unknown {
+  return [port.endpoint_id, port.tenant_id, port.until, port.networks]
 }

@@ -5,7 +5,7 @@ import { Command } from '../parts/command.tsx'
 import { DialogForm } from '../parts/dialog.tsx'
 import { buildCommand } from './form-command.ts'
 import { FormFields } from './form-fields.tsx'
-import { type Edits, hasChanged, readValues } from './form-input.ts'
+import { type Edits, readValues } from './form-input.ts'
 import { buildRequest, type FormOperation, type Values } from './form-operation.ts'
 import type { FormSpec, Preview } from './form-spec.ts'
 
@@ -35,8 +35,7 @@ export function ResourceForm({ spec, operation, close }: FormProps): JSX.Element
     const values = { ...getValues() }
     if (spec.argument !== undefined) values[spec.argument] ??= await spec.chooseName?.(api, values)
     const request = buildRequest(operation, values)
-    if (spec.fetchCurrent && hasChanged(spec, operation, await spec.fetchCurrent(api)))
-      throw new Error('this was changed or deleted in the meantime; open the form again')
+    await spec.checkVersion?.(api)
     // Preview again before saving, because someone else may have made a change in the meantime.
     const preview = await spec.preview?.(api, request).catch((error: unknown) => {
       lastReview.value = undefined

@@ -7,6 +7,7 @@ import type {
   RuleWrittenDocument,
 } from '#server/features/access/rule-operations.ts'
 import { type ApiClient, ApiFailure } from '../api/api-client.ts'
+import { assertUnchanged } from '../api/assert-unchanged.ts'
 import { toSentence } from '../parts/state.tsx'
 import { ConfigFileLabel, FormButton } from './form-button.tsx'
 import { formatInput } from './form-input.ts'
@@ -71,6 +72,7 @@ export function RuleActions({ rule }: { rule: RuleDocument }): JSX.Element {
     operation: 'deleteAccessRule',
     command: 'rule delete',
     fixed: { name },
+    checkVersion: async (api) => assertSameRule(api, rule),
   })
   return (
     <span class="actions">
@@ -83,12 +85,18 @@ export function RuleActions({ rule }: { rule: RuleDocument }): JSX.Element {
   )
 }
 
-function toValues(rule: RuleDocument): Values {
-  return { path: '/', ...rule }
+/** A rule has no timestamp, so compare its settings. Its status changes with other objects. */
+async function assertSameRule(api: ApiClient, rule: RuleDocument): Promise<void> {
+  const status = new Set(['number', 'source', 'never_applies', 'endpoints', 'endpoints_total'])
+  const getSettings = (document: object = {}): unknown =>
+    Object.entries(document).filter(([key]) => !status.has(key))
+  await assertUnchanged<RulesDocument>(api, '/access/rules', getSettings(rule), ({ rules }) =>
+    getSettings(rules.find(({ name }) => name === rule.name)),
+  )
 }
 
 function buildEditSpec(rule: RuleDocument): FormSpec {
-  const initial = toValues(rule)
+  const initial: Values = { path: '/', ...rule }
   return {
     ...RULE_FORM,
     title: `Edit rule ${rule.name}`,
@@ -96,10 +104,7 @@ function buildEditSpec(rule: RuleDocument): FormSpec {
     command: 'rule update',
     fixed: { name: rule.name },
     initial,
-    fetchCurrent: async (api) => {
-      const { rules } = await api.call<RulesDocument>('GET', '/access/rules')
-      return rules.filter(({ name }) => name === rule.name).map(toValues)[0]
-    },
+    checkVersion: async (api) => assertSameRule(api, rule),
     // "rule update" rejects an empty --allow, so denying everyone takes "rule set".
     adaptCommand: ({ unset = [], ...changes }) => {
       if (changes['allow'] === undefined || formatInput(changes['allow']) !== '') return undefined

@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
 import type { ServiceDocument } from '#server/features/services/service-operations.ts'
+import { assertUnchanged } from '../api/assert-unchanged.ts'
 import { formatEndpoint } from '../pages/access-parts.tsx'
 import { FormButton } from './form-button.tsx'
 import type { Values } from './form-operation.ts'
@@ -31,7 +32,18 @@ export function AddService(props: { initial?: { via: string; tenant: string } })
 
 export function ServiceActions({ service }: { service: ServiceDocument }): JSX.Element {
   const { id, tenant_id: tenant } = service
-  const form = { ...SERVICE_FORM, fixed: { id, tenant: tenant || undefined } }
+  const path = `/services?${new URLSearchParams({ id, tenant })}`
+  const form = {
+    ...SERVICE_FORM,
+    fixed: { id, tenant: tenant || undefined },
+    checkVersion: async (api) =>
+      assertUnchanged<{ services: ServiceDocument[] }>(
+        api,
+        path,
+        service.since,
+        ({ services }) => services[0]?.since,
+      ),
+  } satisfies Partial<FormSpec>
   const getEditSpec = (): FormSpec => ({
     ...form,
     title: `Edit service ${formatEndpoint(id, tenant)}`,
@@ -40,11 +52,6 @@ export function ServiceActions({ service }: { service: ServiceDocument }): JSX.E
     operation: 'putService',
     command: 'service set',
     initial: toValues(service),
-    fetchCurrent: async (api) => {
-      const path = `/services?${new URLSearchParams({ id, tenant })}`
-      const { services } = await api.call<{ services: ServiceDocument[] }>('GET', path)
-      return services.map(toValues)[0]
-    },
   })
   const getDeleteSpec = (): FormSpec => ({
     ...form,

@@ -5,6 +5,7 @@ import type {
 } from '#server/features/tenants/tenant-operations.ts'
 import { MASK } from '#std/mask-url.ts'
 import { shellQuote } from '#std/shell-quote.ts'
+import { assertUnchanged } from '../api/assert-unchanged.ts'
 import { Command } from '../parts/command.tsx'
 import { toSentence } from '../parts/state.tsx'
 import { ConfigFileLabel, FormButton } from './form-button.tsx'
@@ -91,12 +92,20 @@ function NextSteps({ id }: { id: string }): JSX.Element {
 export function TenantActions({ tenant }: { tenant: TenantDocument }): JSX.Element {
   const { id, source, keys } = tenant
   if (source === 'file') return <ConfigFileLabel />
-  const form = { argument: 'id', fixed: { id }, fields: FIELDS }
+  const form = {
+    argument: 'id',
+    fixed: { id },
+    fields: FIELDS,
+    checkVersion: async (api) =>
+      assertUnchanged(api, `/tenants/${encodeURIComponent(id)}`, toValues(tenant), toValues),
+  } satisfies Partial<FormSpec>
   const getEditSpec = (): FormSpec => ({
     ...form,
     title: `Edit tenant ${id}`,
     submitLabel: 'Save tenant',
-    note: `Only the fields that you change are saved. ${MASK} stands for a key that is set.`,
+    note:
+      'Nothing is saved if someone else changes the tenant first. ' +
+      `${MASK} stands for a key that is set.`,
     operation: 'updateTenant',
     command: 'tenant update',
     renderResult: renderWarnings,
@@ -105,8 +114,6 @@ export function TenantActions({ tenant }: { tenant: TenantDocument }): JSX.Eleme
       ? { ...FIELDS, [KEY_FIELDS.hmac]: { ...FIELDS[KEY_FIELDS.hmac], label: 'Secret key' } }
       : FIELDS,
     initial: toValues(tenant),
-    fetchCurrent: async (api) =>
-      toValues(await api.call<TenantDocument>('GET', `/tenants/${encodeURIComponent(id)}`)),
     prepare: (values) => unsetEmptyAuth(tenant, values),
     preview: async (_api, request) => previewKeyRemoval(request),
   })

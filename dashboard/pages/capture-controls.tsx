@@ -40,9 +40,11 @@ export function CaptureStart({ reader }: ReaderProps): JSX.Element {
 }
 
 /** A button that replaces a finished capture with a new one. */
-function RestartCapture({ reader, subject }: ReaderProps & { subject: string }): JSX.Element {
+function RestartCapture(props: ReaderProps & { subject: string; since: string }): JSX.Element {
+  const { reader, subject, since } = props
   const duration = useSignal<Duration>('1m')
   const start = async (): Promise<string> => {
+    await reader.checkVersion(since)
     await reader.start(duration.value)
     return ''
   }
@@ -72,6 +74,7 @@ export function CaptureControls({ reader, capture, requests, name }: ControlsPro
     return ''
   }
   const remove = async (): Promise<string> => {
+    await reader.checkVersion(capture.since)
     await reader.delete()
     return ''
   }
@@ -80,7 +83,7 @@ export function CaptureControls({ reader, capture, requests, name }: ControlsPro
       {capture.running ? (
         <Action key="stop" label="Stop" run={stop} />
       ) : (
-        <RestartCapture key="again" reader={reader} subject={subject} />
+        <RestartCapture key="again" reader={reader} subject={subject} since={capture.since} />
       )}
       <SaveHar name={name} requests={requests} missingNodes={capture.missing_nodes} />
       <Action

@@ -3,8 +3,10 @@ import type {
   CaptureDocument,
   CapturedRequestDocument,
   CapturedRequestsDocument,
+  CapturesDocument,
 } from '#server/features/inspector/capture-operations.ts'
 import type { ApiClient, ApiFailure } from '../api/api-client.ts'
+import { assertUnchanged } from '../api/assert-unchanged.ts'
 import { warnIfUnknownEndpoint } from '../api/unknown-endpoint.ts'
 import type { LoggedRequest } from './request-log.ts'
 
@@ -71,6 +73,18 @@ export class CaptureReader {
     this.reset()
     this.pollIfVisible()
     await warnIfUnknownEndpoint(this.api, this.endpoint)
+  }
+
+  /** Rejects if the capture that started at `since` has been replaced or deleted. */
+  async checkVersion(since: string): Promise<void> {
+    const { id, tenantId } = this.endpoint
+    await assertUnchanged<CapturesDocument>(
+      this.api,
+      '/captures',
+      since,
+      ({ captures }) =>
+        captures.find((one) => one.endpoint_id === id && one.tenant_id === tenantId)?.since,
+    )
   }
 
   async stop(): Promise<void> {

@@ -2,21 +2,29 @@ import type { JSX } from 'preact'
 import type {
   AccountDocument,
   CertificateDocument,
+  CertificatesDocument,
   OrderRequestedDocument,
   RevokedDocument,
 } from '#server/features/acme/certificate-documents.ts'
+import { assertUnchanged } from '../api/assert-unchanged.ts'
 import { useApp } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { toSentence } from '../parts/state.tsx'
 
 /** The renew and revoke buttons for one certificate. */
 export function CertificateActions({
-  certificate: { name, state, expires, revoked, next_attempt: nextAttempt },
+  certificate: { name, state, issued, expires, revoked, next_attempt: nextAttempt },
 }: {
   readonly certificate: CertificateDocument
 }): JSX.Element {
   const { api, nowMs } = useApp()
   const runAction = async (verb: string): Promise<string> => {
+    await assertUnchanged<CertificatesDocument>(
+      api,
+      '/certificates',
+      issued,
+      ({ certificates }) => certificates.find((current) => current.name === name)?.issued,
+    )
     const path = `/certificates/${encodeURIComponent(name)}/${verb}`
     const result = await api.call<OrderRequestedDocument | RevokedDocument>('POST', path)
     const outcome = 'next' in result ? 'Revoked.' : 'A certificate is being ordered.'

@@ -5,6 +5,7 @@ import type {
   BlocksDocument,
   BlockedDocument,
 } from '#server/features/blocks/blocks.ts'
+import { assertUnchanged } from '../api/assert-unchanged.ts'
 import { warnIfUnknownEndpoint } from '../api/unknown-endpoint.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
@@ -22,9 +23,16 @@ const DURATIONS = {
 type Duration = keyof typeof DURATIONS
 
 /** Polls the block list and returns the endpoint's block, if any. */
-export function useBlock({ id, tenantId }: Required<CommandEndpoint>): BlockDocument | undefined {
+export function useBlock(endpoint: Required<CommandEndpoint>): BlockDocument | undefined {
   const { value } = useDocument<BlocksDocument>('/blocks', 5_000)
-  return value?.blocks.find((block) => block.endpoint_id === id && block.tenant_id === tenantId)
+  return value && findBlock(value, endpoint)
+}
+
+function findBlock(
+  { blocks }: BlocksDocument,
+  { id, tenantId }: Required<CommandEndpoint>,
+): BlockDocument | undefined {
+  return blocks.find((block) => block.endpoint_id === id && block.tenant_id === tenantId)
 }
 
 interface BlockProps {
@@ -42,12 +50,16 @@ export function EndpointBlock({ endpoint, block }: BlockProps): JSX.Element {
   const tenantQuery =
     endpoint.tenantId === '' ? '' : `?tenant=${encodeURIComponent(endpoint.tenantId)}`
   const path = `/endpoints/${encodeURIComponent(endpoint.id)}/block${tenantQuery}`
+  const checkVersion = async (): Promise<void> =>
+    assertUnchanged<BlocksDocument>(api, '/blocks', block, (all) => findBlock(all, endpoint))
   const startBlock = async (): Promise<string> => {
+    await checkVersion()
     await api.call<BlockedDocument>('POST', path, { for: duration.value })
     await warnIfUnknownEndpoint(api, endpoint)
     return ''
   }
   const unblock = async (): Promise<string> => {
+    await checkVersion()
     await api.call('DELETE', path)
     return ''
   }

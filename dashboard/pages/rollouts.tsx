@@ -3,6 +3,7 @@ import type {
   RolloutDocument,
   RolloutListDocument,
 } from '#server/features/releases/rollouts/rollout-documents.ts'
+import { assertUnchanged } from '../api/assert-unchanged.ts'
 import { useApp, useCanWrite, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { type Column, DataTable } from '../parts/data-table.tsx'
@@ -98,6 +99,14 @@ function PauseButton(props: { readonly rollout: RolloutDocument }): JSX.Element 
   if (health === 'rolling-back' || health === 'rolled-back') return null
   const isPaused = state === 'paused'
   const run = async (): Promise<string> => {
+    if (isPaused) {
+      await assertUnchanged<RolloutListDocument>(
+        api,
+        '/rollouts',
+        version,
+        ({ rollouts }) => rollouts.find((current) => current.group === group)?.version,
+      )
+    }
     const path = `/rollouts/${encodeURIComponent(group)}/${isPaused ? 'resume' : 'pause'}`
     await api.call('POST', path)
     return ''

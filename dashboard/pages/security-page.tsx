@@ -2,7 +2,11 @@ import type { ComponentChildren, JSX } from 'preact'
 import type { CertificatesDocument } from '#server/features/acme/certificate-documents.ts'
 import type { BlocksDocument } from '#server/features/blocks/blocks.ts'
 import type { LimitsDocument, UnbannedDocument } from '#server/features/limits/limit-documents.ts'
-import type { RevocationsDocument } from '#server/features/revocations/revocations.ts'
+import type {
+  RevocationDocument,
+  RevocationsDocument,
+} from '#server/features/revocations/revocations.ts'
+import { assertUnchanged } from '../api/assert-unchanged.ts'
 import { useApp, useDocument } from '../app.ts'
 import { RevokeToken } from '../forms/token-form.tsx'
 import { Action } from '../parts/action.tsx'
@@ -192,24 +196,28 @@ function Blocks(): JSX.Element {
 function Revocations(): JSX.Element {
   const { api } = useApp()
   const { value } = useDocument<RevocationsDocument>('/tokens/revocations', 5_000)
-  const restore = async (id: string): Promise<string> => {
+  const restore = async (shown: RevocationDocument): Promise<string> => {
+    const { id } = shown
+    await assertUnchanged<RevocationsDocument>(api, '/tokens/revocations', shown, (current) =>
+      current.revocations.find((revocation) => revocation.id === id),
+    )
     await api.call('DELETE', `/tokens/revocations/${encodeURIComponent(id)}`)
     return ''
   }
   return (
     <ListSection title="Revoked tokens" emptyText="No tokens are revoked.">
-      {value?.revocations.map(({ id, since }) => (
-        <li key={id}>
+      {value?.revocations.map((revocation) => (
+        <li key={revocation.id}>
           <span>
-            {id}
+            {revocation.id}
             <span class="detail">
-              <Age since={since} /> ago
+              <Age since={revocation.since} /> ago
             </span>
           </span>
           <Action
             label="Restore"
-            question={`Restore the tokens ${id}?`}
-            run={async () => restore(id)}
+            question={`Restore the tokens ${revocation.id}?`}
+            run={async () => restore(revocation)}
           >
             <p>Clients and agents with these tokens will be able to connect again.</p>
           </Action>

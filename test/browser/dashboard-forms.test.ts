@@ -261,6 +261,7 @@ test("a stale form saves nothing, and a tenant's only key is removed after a que
   await api.get('putTenant', { params, body: { hosts: ['a.test', 'b.test'], auth: ownKey } })
   await page.reload()
   await press('Edit', row('acme'))
+  await dialog.getByText('Nothing is saved if someone else changes the tenant first.').waitFor()
   await fill('Hosts', 'a.test, b.test, c.test')
   await api.get('updateTenant', { params, body: { set: { hosts: ['a.test'] } } })
   await press('Save tenant')
@@ -283,6 +284,7 @@ test("a stale form saves nothing, and a tenant's only key is removed after a que
   })
 
   // A deletion that was sent cannot be cancelled.
+  await row('Server’s keys').waitFor()
   await press('Delete', row('acme'))
   const sent = new Promise((onRoute) => void page.route('**/tenants/acme?*', onRoute))
   await press('Delete tenant')
