@@ -452,3 +452,15 @@ test('a selected agent is labelled even if it leaves the list while the editor i
     { site: 'south', tier: 'a' },
   ])
 })
+
+test("a device's first edit is recorded as a change from its join key's values", async () => {
+  const node = await startEnrollingNode()
+  await enrollAt(node.url, 'pump-1', await makeJoinKey(node, { labels: { store: '12' } }))()
+  const body = { labels: { store: '13' } }
+  await node.api.get('changeAgent', { params: { name: 'pump-1' }, body })
+  const { page } = await openAgents(node)
+  await page.getByRole('link', { name: 'Changes' }).click()
+  const cells = page.locator('.change-log li', { hasText: 'changed agent pump-1' }).locator('td')
+  await cells.first().waitFor()
+  expect(await cells.allTextContents()).toEqual(['labels', '{"store":"12"}', '{"store":"13"}'])
+})

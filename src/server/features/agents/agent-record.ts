@@ -5,8 +5,8 @@ import {
   defineRecordKind,
   type RecordHandler,
   recordHandler,
+  type RecordReader,
 } from '../../state/records/record-kind.ts'
-import type { RecordStore } from '../../state/records/record-store.ts'
 
 /**
  * The states of an enrolled agent. `remove` revokes the agent's access but keeps its record.
@@ -143,6 +143,10 @@ const parseChange = shapeValidator({ labels: 'object', listen: 'list', enrolledA
 export const AGENT_CHANGE_RECORD = defineRecordKind<AgentChange>({
   name: 'agent-change',
   auditedFields: ['listen', 'labels'],
+  getEffectiveValue: (records, key): AgentChange | undefined => {
+    const agent = getAgentRecord(records, key)
+    return agent && { labels: agent.labels, listen: agent.listen, enrolledAtMs: agent.enrolledAtMs }
+  },
   parse: (value) => {
     const change = parseChange(value)
     const isValid = change && areStrings([...change.listen, ...Object.values(change.labels)])
@@ -199,8 +203,6 @@ export const CANDIDATE_RECORD = defineRecordKind<EnrollmentCandidate>({
   budget: 1_000,
   getTenantId,
 })
-
-type RecordReader = Pick<RecordStore, 'get'>
 
 /** Returns the enrolled agent for an `agentKey`, with its effective state, labels and patterns. */
 export function getAgentRecord(records: RecordReader, key: string): AgentRecord | undefined {

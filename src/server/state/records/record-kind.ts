@@ -11,6 +11,11 @@ export interface RecordKind<Value extends object> {
    * Keys are always shown, so they must not be secret.
    */
   readonly auditedFields?: readonly string[]
+  /**
+   * For a kind that overrides other records: returns the value that is in effect, even if no record
+   * of this kind exists. The audit log shows it as the value before a write.
+   */
+  getEffectiveValue?(records: RecordReader, key: string): Value | undefined
   /** Whether values contain private keys. A backup exports such records only encrypted. */
   readonly hasPrivateKeys?: boolean
   /**
@@ -35,6 +40,10 @@ export interface RecordKind<Value extends object> {
   ): boolean
   /** Whether a record applies to this tenant ID, and stays when the tenant is deleted. */
   outlivesTenant?(key: string, tenantId: string): boolean
+}
+
+export interface RecordReader {
+  get<Value extends object>(kind: RecordKind<Value>, key: string): LiveRecord<Value> | undefined
 }
 
 export function defineRecordKind<Value extends object>(kind: RecordKind<Value>): RecordKind<Value> {

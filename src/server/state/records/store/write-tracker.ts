@@ -16,6 +16,8 @@ export interface RecordWrite {
 
 interface WriteTrackerOptions {
   readonly getActive: (id: Pick<SharedRecord, 'kind' | 'key'>) => SharedRecord | undefined
+  /** Like `getActive`, but applies `RecordKind.getEffectiveValue`. */
+  readonly getEffective: (id: Pick<SharedRecord, 'kind' | 'key'>) => RecordContent | undefined
   readonly getAuditedFields: (kind: string) => readonly string[]
 }
 
@@ -57,7 +59,7 @@ export class WriteTracker {
   ): Promise<Result> {
     const writes = this.writesByTask.get(this.context.getStore())
     if (writes === undefined) return write(() => {})
-    const { getActive, getAuditedFields } = this.options
+    const { getActive, getEffective, getAuditedFields } = this.options
     const attempted = new Map<string, RecordWrite>()
     try {
       const result = await write((drafts) => {
@@ -65,7 +67,7 @@ export class WriteTracker {
           const { kind, key } = draft
           const id = `${kind} ${key}`
           // A retry may already see the value of the first attempt.
-          const { before } = attempted.get(id) ?? { before: getActive(draft) }
+          const { before } = attempted.get(id) ?? { before: getEffective(draft) }
           const after = draft.value === undefined ? undefined : draft
           attempted.set(id, { kind, key, auditedFields: getAuditedFields(kind), before, after })
         }
