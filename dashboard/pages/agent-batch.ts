@@ -54,6 +54,19 @@ export async function approveAgent(
   return api.call('POST', `${buildAgentPath(agent, '/approve')}&key_fingerprint=${fingerprint}`)
 }
 
+/** Whether a new key pair is requesting the name of an enrolled agent. */
+export function canReject({ enrollment }: ListedAgentDocument): boolean {
+  return enrollment?.replaces !== undefined
+}
+
+export async function rejectAgent(
+  api: ApiClient,
+  agent: ListedAgentDocument,
+): Promise<WriteResult> {
+  const fingerprint = agent.enrollment?.key_fingerprint
+  return api.call('POST', `${buildAgentPath(agent, '/reject')}&key_fingerprint=${fingerprint}`)
+}
+
 export async function removeAgent(
   api: ApiClient,
   agent: ListedAgentDocument,

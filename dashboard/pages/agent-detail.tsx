@@ -110,11 +110,25 @@ function UpdateNotice({ agent }: { readonly agent: AgentDetailDocument }): JSX.E
   )
 }
 
+function describeKey(key: { key_fingerprint: string; join_key_id: string }): PropertyEntry[] {
+  const { key_fingerprint: fingerprint, join_key_id: id } = key
+  return [
+    ['Key fingerprint', <Fingerprint key="key" value={fingerprint} />],
+    [
+      'Join key',
+      <a key="id" href={buildHref(['join-keys'], { q: id })}>
+        {id}
+      </a>,
+    ],
+  ]
+}
+
 function buildDetailSections(agent: AgentDetailDocument): Record<string, readonly PropertyEntry[]> {
   const { enrollment, rtt_ms: rttMs, endpoints, labels } = agent
-  const isPending = agent.state === 'pending'
-  const keyId = enrollment?.join_key_id
+  // A re-imaged device's request has its own section, apart from the enrollment.
+  const isPending = agent.state === 'pending' && enrollment?.replaces === undefined
   return {
+    ...(enrollment?.replaces && { Request: describeKey(enrollment) }),
     Machine: [
       ['Last seen', <LastSeen key="seen" agent={agent} />],
       ['Address', agent.address],
@@ -141,15 +155,7 @@ function buildDetailSections(agent: AgentDetailDocument): Record<string, readonl
               isPending ? 'Requested' : 'Enrolled',
               new Date(enrollment.enrolled_at).toLocaleString(),
             ],
-            ['Key fingerprint', <Fingerprint key="key" agent={agent} />],
-            [
-              'Join key',
-              keyId && (
-                <a key="id" href={buildHref(['join-keys'], { q: keyId })}>
-                  {keyId}
-                </a>
-              ),
-            ],
+            ...describeKey(enrollment.replaces ?? enrollment),
             [isPending ? 'Requested endpoints' : 'Allowed endpoints', enrollment.listen.join(', ')],
             ['Shared endpoints', enrollment.shared?.join(', ')],
           ],

@@ -11,8 +11,10 @@ import { formatEndpoint } from './access-parts.tsx'
 import {
   approveAgent,
   buildAgentPath,
+  canReject,
   fetchSameEnrollment,
   getSelectionKey,
+  rejectAgent,
   removeAgent,
 } from './agent-batch.ts'
 import { formatNames } from '../parts/format-names.ts'
@@ -54,8 +56,8 @@ export function DuplicatedTag({ agent }: AgentProps): JSX.Element | null {
 }
 
 /** Shows the key fingerprint in groups of four for easy comparison. Copied text has no spaces. */
-export function Fingerprint({ agent }: AgentProps): JSX.Element {
-  const groups = agent.enrollment?.key_fingerprint?.match(/.{1,4}/g) ?? []
+export function Fingerprint({ value }: { readonly value: string | undefined }): JSX.Element {
+  const groups = value?.match(/.{1,4}/g) ?? []
   return (
     <code class="fingerprint" title="Key fingerprint">
       {groups.map((group, index) => (
@@ -70,7 +72,9 @@ export const PENDING_CAUSES = {
   new: { short: 'New', long: 'The agent’s join key requires approval.' },
   reimaged: {
     short: 'Re-imaged',
-    long: 'A new key pair is requesting this name. Approving it locks out the old key pair.',
+    long:
+      'A new key pair is requesting this name. Approving it locks out the enrolled key pair. ' +
+      'Removing the agent locks out both.',
   },
   forgotten: {
     short: 'Forgotten',
@@ -85,7 +89,12 @@ export function AgentIdentities(props: { agents: readonly ListedAgentDocument[] 
   return (
     <ul class="rows scrolling" tabIndex={0} aria-label="Agents">
       {props.agents.map((agent) => {
-        const { cause = 'new', contested } = agent.enrollment ?? {}
+        const {
+          cause = 'new',
+          contested,
+          replaces,
+          key_fingerprint: fingerprint,
+        } = agent.enrollment ?? {}
         return (
           <li key={getSelectionKey(agent)}>
             <span>
@@ -97,7 +106,16 @@ export function AgentIdentities(props: { agents: readonly ListedAgentDocument[] 
                 </span>
               )}
             </span>
-            <Fingerprint agent={agent} />
+            {replaces === undefined ? (
+              <Fingerprint value={fingerprint} />
+            ) : (
+              <span>
+                <span class="detail">New key pair</span>
+                <Fingerprint value={fingerprint} />
+                <span class="detail">Enrolled key pair</span>
+                <Fingerprint value={replaces.key_fingerprint} />
+              </span>
+            )}
           </li>
         )
       })}
@@ -106,6 +124,8 @@ export function AgentIdentities(props: { agents: readonly ListedAgentDocument[] 
 }
 
 export const APPROVAL_NOTE = 'Compare each key fingerprint with the one in the agent’s log.'
+export const REJECTION_NOTE =
+  'The new key pair is refused for 30 days. The enrolled key pair keeps its access.'
 export const REMOVAL_NOTE =
   'Removal closes all tunnels, and no key pair can connect under the name.'
 
@@ -154,7 +174,7 @@ export function AgentEndpoints({ agent, max }: AgentProps & { readonly max: numb
   )
 }
 
-/** The action buttons for an enrolled agent: approve, remove or clear, depending on its state. */
+/** The action buttons that apply to an enrolled agent in its current state. */
 export function AgentActions({ agent }: AgentProps): JSX.Element | null {
   const { api } = useApp()
   if (agent.enrollment === undefined) return null
@@ -180,6 +200,8 @@ export function AgentActions({ agent }: AgentProps): JSX.Element | null {
     <span class="actions">
       {agent.state === 'pending' &&
         renderAction('Approve', APPROVAL_NOTE, async () => approveAgent(api, agent))}
+      {canReject(agent) &&
+        renderAction('Reject', REJECTION_NOTE, async () => rejectAgent(api, agent))}
       {agent.state === 'removed'
         ? renderAction('Clear', 'A join key can then enroll this name and key pair again.', clear)
         : renderAction('Remove', REMOVAL_NOTE, async () => removeAgent(api, agent))}

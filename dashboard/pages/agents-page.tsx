@@ -241,7 +241,7 @@ const COLUMNS: readonly Column<ListedAgentDocument>[] = [
         {agent.address || '–'}
         {agent.state === 'pending' && (
           <span class="detail">
-            Key <Fingerprint agent={agent} />
+            Key <Fingerprint value={agent.enrollment?.key_fingerprint} />
           </span>
         )}
       </>

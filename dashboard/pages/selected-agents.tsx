@@ -8,10 +8,12 @@ import {
   type AgentChange,
   getAgentKey,
   approveAgent,
+  canReject,
   getSelectionKey,
+  rejectAgent,
   removeAgent,
 } from './agent-batch.ts'
-import { AgentIdentities, APPROVAL_NOTE, REMOVAL_NOTE } from './agent-parts.tsx'
+import { AgentIdentities, APPROVAL_NOTE, REJECTION_NOTE, REMOVAL_NOTE } from './agent-parts.tsx'
 import { LabelEditor, canEditLabels } from './label-editor.tsx'
 
 interface BatchProps {
@@ -39,12 +41,29 @@ export function SelectionCheckbox({
   )
 }
 
+type SelectionProps = BatchProps & { readonly unlistedCount: number }
+
+/** Offers to select all shown agents. Once they are selected, counts the matches not shown. */
+function SelectAll({ batch, agents, unlistedCount }: SelectionProps): JSX.Element | null {
+  if (!agents.every((agent) => batch.isSelected(agent))) {
+    return (
+      <button type="button" class="link" onClick={() => batch.setSelected(agents, true)}>
+        Select all {formatCount(agents.length)} shown
+      </button>
+    )
+  }
+  if (unlistedCount <= 0) return null
+  return (
+    <span class="label">
+      {pluralize(unlistedCount, 'more match is', 'more matches are')} not shown.
+    </span>
+  )
+}
+
 /** The bulk action bar. Each button shows how many of the selected agents it applies to. */
-export function SelectedAgents(
-  props: BatchProps & { readonly unlistedCount: number },
-): JSX.Element {
+export function SelectedAgents(props: SelectionProps): JSX.Element {
   const { api, documents } = useApp()
-  const { batch, agents, unlistedCount } = props
+  const { batch, agents } = props
   const selectedAgents = batch.getSelected(agents)
   const labelableAgents = selectedAgents.filter(canEditLabels)
   // The dialog closes at once, and the page shows the progress.
@@ -69,17 +88,7 @@ export function SelectedAgents(
   return (
     <div class="tools chosen" role="group" aria-label="Selected agents">
       <strong>{formatCount(selectedAgents.length)} selected</strong>
-      {!agents.every((agent) => batch.isSelected(agent)) ? (
-        <button type="button" class="link" onClick={() => batch.setSelected(agents, true)}>
-          Select all {formatCount(agents.length)} shown
-        </button>
-      ) : (
-        unlistedCount > 0 && (
-          <span class="label">
-            {pluralize(unlistedCount, 'more match is', 'more matches are')} not shown.
-          </span>
-        )
-      )}
+      <SelectAll {...props} />
       <button type="button" class="link" onClick={() => batch.clearSelection()}>
         Clear selection
       </button>
@@ -89,6 +98,11 @@ export function SelectedAgents(
             verb: 'Approved',
             appliesTo: ({ state }) => state === 'pending',
             apply: async (agent) => approveAgent(api, agent),
+          })}
+          {renderAction('Reject', REJECTION_NOTE, {
+            verb: 'Rejected',
+            appliesTo: canReject,
+            apply: async (agent) => rejectAgent(api, agent),
           })}
           {labelableAgents.length > 0 && (
             <LabelEditor

@@ -38,6 +38,7 @@ const ACTIONS: Readonly<Record<string, string>> = {
   createJoinKey: 'created join key %',
   deleteJoinKey: 'deleted join key %',
   approveAgent: 'approved agent %',
+  rejectAgent: 'rejected a new key pair for agent %',
   changeAgent: 'changed agent %',
   removeAgent: 'removed agent %',
   clearAgent: 'deleted the record of agent %',

@@ -453,6 +453,78 @@ test('a selected agent is labelled even if it leaves the list while the editor i
   ])
 })
 
+/** Enrolls pump-1, and requests its name with another key pair and join key. */
+async function requestReimage(node) {
+  const params = { name: 'pump-1' }
+  const [oldKey, oldDir, newDir] = [await makeJoinKey(node), makeStateDir(), makeStateDir()]
+  // Each call has a new SDK object, because an object caches the node's answer.
+  const original = async () => enrollAt(node.url, 'pump-1', oldKey, oldDir)()
+  await original()
+  await node.api.get('changeAgent', { params, body: { labels: { store: '13' } } })
+  const enrolled = await node.api.get('getAgent', { params })
+  const joinKey = await node.api.get('createJoinKey', {
+    body: { names: 'pump-*', reenroll: 'approve' },
+  })
+  const newcomer = async () => enrollAt(node.url, 'pump-1', joinKey.key, newDir)()
+  await expect(newcomer()).rejects.toThrow('approval')
+  const { enrollment: request } = await node.api.get('getAgent', { params })
+  return { params, original, enrolled, joinKey, newcomer, request }
+}
+
+test('rejecting a re-image request keeps the enrolled device, and Remove names both key pairs', async () => {
+  const node = await startEnrollingNode()
+  const { params, original, enrolled, newcomer, request } = await requestReimage(node)
+  const dashboard = await openAgents(node)
+  const { page } = dashboard
+  await page.getByRole('button', { name: 'Remove', exact: true }).click()
+  await page.getByRole('dialog').getByText('locks out both').waitFor()
+  expect(await page.locator('dialog .fingerprint').allTextContents()).toEqual([
+    request.key_fingerprint,
+    enrolled.enrollment.key_fingerprint,
+  ])
+  expect(await dashboard.findAccessibilityFaults()).toEqual([])
+  await page.getByRole('button', { name: 'Cancel' }).click()
+
+  await confirm(page, 'Reject')
+  await page.locator('tbody').getByText('Gone').waitFor()
+  await expect(newcomer()).rejects.toThrow('an operator has rejected this key pair')
+  expect(await node.api.get('getAgent', { params })).toEqual(enrolled)
+  await original()
+})
+
+test('piko device reject refuses only the key pair that is waiting', async () => {
+  const node = await startEnrollingNode()
+  const { params, enrolled, joinKey, request } = await requestReimage(node)
+  const reject = async ({ key_fingerprint: fingerprint }) =>
+    runPiko(`device reject pump-1 --key-fingerprint ${fingerprint} ${atNode(node)}`.split(' '))
+  expect((await reject(enrolled.enrollment)).stderr).toContain('does not match')
+  expect(await reject(request)).toMatchObject({ code: 0 })
+  expect((await reject(request)).stderr).toContain('no new key pair')
+  await expect(enrollAt(node.url, 'pump-1', joinKey.key)()).rejects.toThrow('approval')
+  await node.api.get('approveAgent', { params })
+})
+
+test('a re-image request shows its own join key, apart from the enrolled device', async () => {
+  const node = await startEnrollingNode()
+  const { enrolled, joinKey, request } = await requestReimage(node)
+  const { join_key_id: oldId, key_fingerprint: oldFingerprint } = enrolled.enrollment
+  expect(request).toMatchObject({
+    join_key_id: joinKey.id,
+    replaces: { join_key_id: oldId, key_fingerprint: oldFingerprint },
+  })
+  for (const q of [joinKey.id, oldId, request.key_fingerprint, oldFingerprint])
+    expect(await node.api.get('listAgents', { query: { q } })).toMatchObject({ total: 1 })
+  const { page } = await openAgents(node, '/pump-1')
+  const card = async (name) =>
+    page.locator('.card', { has: page.getByRole('heading', { name, exact: true }) }).textContent()
+  expect(await card('Request')).toBe(
+    `RequestKey fingerprint${request.key_fingerprint}Join key${joinKey.id}`,
+  )
+  expect(await card('Enrollment')).toMatch(
+    new RegExp(`^EnrollmentEnrolled.*${oldFingerprint}Join key${oldId}`),
+  )
+})
+
 test("a device's first edit is recorded as a change from its join key's values", async () => {
   const node = await startEnrollingNode()
   await enrollAt(node.url, 'pump-1', await makeJoinKey(node, { labels: { store: '12' } }))()

@@ -213,8 +213,8 @@ export const ENROLLMENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'any-fingerprint-approved',
     file: 'src/server/features/agents/enrollment/agent-operations.ts',
-    search: '(fingerprintClause ?? actualFingerprint) !== actualFingerprint',
-    replace: 'false',
+    search: 'expected === undefined || expected === actual',
+    replace: 'true',
     why: 'An operator approves another key pair than the one that was compared.',
     tests: ['test/system/agent/agent-lifecycle.test.ts'],
   },

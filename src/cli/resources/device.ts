@@ -117,6 +117,22 @@ export const COMMANDS: readonly Command[] = [
   }),
   writeCommand({
     ...ONE_DEVICE,
+    name: 'device reject',
+    summary: "Reject a re-imaged device's new key pair",
+    description: 'The enrolled device keeps its access. The new key pair is refused for 30 days.',
+    flags: section({
+      tenant: tenantFlag,
+      keyFingerprint: text({
+        ifEmpty: 'refused',
+        help: 'Only reject the key pair with this fingerprint.',
+      }),
+    }),
+    route: 'POST /agents/{name}/reject',
+    query: ({ tenant, keyFingerprint }) => ({ tenant, key_fingerprint: keyFingerprint }),
+    done: 'new key pair of device %s rejected',
+  }),
+  writeCommand({
+    ...ONE_DEVICE,
     name: 'device update',
     summary: 'Change the labels or endpoints of a device',
     description:
@@ -148,7 +164,8 @@ export const COMMANDS: readonly Command[] = [
     summary: "Revoke an enrolled device's access",
     description:
       'Within 2 s, all nodes close its tunnels, and its state becomes "removed". Its name and' +
-      ' key pair are rejected until you run "piko device delete".',
+      ' key pair are rejected until you run "piko device delete". To refuse only a re-imaged' +
+      ' device, use "piko device reject".',
     route: 'POST /agents/{name}/remove',
     done: 'device %s revoked',
   }),

@@ -149,6 +149,11 @@ async function fillTenant({ node, admin, addTenant }, tenant, mark) {
     body: { tenant, names: `${tenant}-*`, listen: ['{name}'], shared: ['shop'], labels: { mark } },
   })
   const token = enrollAt(node.url, `${tenant}-1`, key.key)
+  const reimageKey = await admin.get('createJoinKey', {
+    body: { tenant, names: `${tenant}-2`, reenroll: 'approve' },
+  })
+  await enrollAt(node.url, `${tenant}-2`, reimageKey.key)()
+  await expect(enrollAt(node.url, `${tenant}-2`, reimageKey.key)()).rejects.toThrow('approval')
   await admin.get('startCapture', on('shop', {}))
   for (const endpoint of ['shop', `${tenant}-1`]) {
     const listener = await serve(endpoint, () => new Response('', { status: 500 }), {
@@ -168,7 +173,7 @@ async function fillTenant({ node, admin, addTenant }, tenant, mark) {
   await admin.get('putAccessRule', { params: { name: `${tenant}-rule` }, body: rule })
   const revocation = await admin.get('revokeTokens', { body: { sub: mark, tenant } })
   const { tunnels } = await admin.get('listTunnels', { query })
-  const names = ['1', 'db', 'old', 'rule'].map((suffix) => `${tenant}-${suffix}`)
+  const names = ['1', '2', 'db', 'old', 'rule'].map((suffix) => `${tenant}-${suffix}`)
   const ids = [tenant, key.id, String(port), ...names, ...tunnels.map(({ id }) => id)]
   return { ids: [...ids, revocation.id.replace(mark, 'x')], tunnels }
 }
@@ -188,7 +193,7 @@ const BODIES = {
 }
 
 /** Orders the writes so that each finds an object to act on. */
-const RANKS = { disconnectTunnel: 1, stopCapture: 1, removeAgent: 3 }
+const RANKS = { disconnectTunnel: 1, stopCapture: 1, rejectAgent: 1, removeAgent: 3 }
 
 test("a tenant's token neither sees nor changes another tenant", async () => {
   const fixture = await startFixture('proxy: {tcp_port_range: 22000-22999}')

@@ -206,7 +206,9 @@ test('every API operation responds as the OpenAPI document specifies, across a t
   expect(keys).toMatchObject([{ names: 'pump-*', used: 1, approve: true }])
   await fleet.api.get('deleteJoinKey', { params: { id: keys[0]?.id ?? '' } })
   await fleet.api.get('changeAgent', { params: { name: 'pump-1' }, body: { labels: { a: 'b' } } })
-  for (const id of ['approveAgent', 'removeAgent', 'clearAgent']) {
+  const reimageKey = await makeJoinKey(fleet, { reenroll: 'approve' })
+  await expect(enrollAt(fleet.url, 'pump-1', reimageKey)()).rejects.toThrow('approval')
+  for (const id of ['rejectAgent', 'approveAgent', 'removeAgent', 'clearAgent']) {
     expect(await fleet.api.get(id, { params: { name: 'pump-1' } })).toEqual({ durable: true })
   }
 

@@ -163,6 +163,8 @@ export const AGENT_CHANGE_RECORD = defineRecordKind<AgentChange>({
  * Removals, keyed by `removalKey`. An agent is removed while this record exists, whatever its agent
  * record says. Approvals and re-enrollments never write it, so no number of them can undo a
  * removal. A later agent with the same name has another key and is unaffected.
+ *
+ * A record keyed by `rejectionKey` refuses one key pair, and leaves the agent enrolled.
  */
 export const AGENT_REMOVAL_RECORD = defineRecordKind<object>({
   name: 'agent-removal',
@@ -174,6 +176,15 @@ export const AGENT_REMOVAL_RECORD = defineRecordKind<object>({
 
 export function removalKey(key: string, { enrolledAtMs }: AgentRecord): string {
   return `${key} ${enrolledAtMs}`
+}
+
+/** Identifies a re-imaged device's request. `candidate` is the agent with the new key pair. */
+export function rejectionKey(key: string, candidate: AgentRecord): string {
+  return `${removalKey(key, candidate)}:${candidate.publicKey}`
+}
+
+export function isRejected(records: RecordReader, key: string, candidate: AgentRecord): boolean {
+  return records.get(AGENT_REMOVAL_RECORD, rejectionKey(key, candidate)) !== undefined
 }
 
 /**
@@ -232,14 +243,14 @@ export function isRemoved(records: RecordReader, key: string, agent: AgentRecord
 
 /**
  * Returns the pending enrollment request for an agent name. Returns undefined if an agent with that
- * name has been enrolled, removed or deleted since the request.
+ * name has been enrolled, removed or deleted since the request, or if the request was rejected.
  */
 export function getCandidate(records: RecordReader, key: string): EnrollmentCandidate | undefined {
   const candidate = records.get(CANDIDATE_RECORD, key)?.value
   if (candidate === undefined) return undefined
   const agent = getAgentRecord(records, key)
   const isCurrent = candidate.replaces === agent?.publicKey && agent?.state !== 'removed'
-  return isCurrent ? candidate : undefined
+  return isCurrent && !isRejected(records, key, candidate.agent) ? candidate : undefined
 }
 
 /** Returns the endpoint patterns that an agent shares with its replicas. */

@@ -20,6 +20,7 @@ import {
 } from '../../feature.ts'
 import type { FailedDevice, UpdateReports } from '../../update-reports.ts'
 import {
+  type AgentRecord,
   getAgentRecord,
   CANDIDATE_RECORD,
   getCandidate,
@@ -236,7 +237,9 @@ class AgentDirectory implements AgentLookup {
   private onRecordChanged(key: string): void {
     if (this.primary === undefined) return
     const record = getAgentRecord(this.node.records, key)
-    const candidate = getCandidate(this.node.records, key)?.agent
+    const { agent, replaces, presented } = getCandidate(this.node.records, key) ?? {}
+    // A re-imaged device's request is stored with the join key of the agent that it would replace.
+    const candidate = agent && replaces && presented ? { ...agent, joinKeyId: presented } : agent
     const savedLastSeen = this.node.records.get(LAST_SEEN, key)?.value
     this.hasEnrolledAgents = true
     this.agents.updateFromRecords(splitAgentKey(key), record, savedLastSeen, candidate)
@@ -321,6 +324,7 @@ class AgentDirectory implements AgentLookup {
     const failedReport = row.reports.find((report) => report.update.failure !== undefined)
     const { version = '', update } = failedReport ?? row.lastSeen ?? {}
     const pendingApproval = record?.state === 'pending' ? record.waiting : undefined
+    const replaced = record === row.candidate ? row.enrolledRecord : undefined
     const labels = row.getLabels(listeners)
     const lastSeenAtMs = Math.max(
       lastKnown?.atMs ?? 0,
@@ -338,6 +342,10 @@ class AgentDirectory implements AgentLookup {
         labels: record.labels,
         key_fingerprint: getKeyFingerprint(record.publicKey),
         cause: record.state === 'pending' ? (pendingApproval?.cause ?? 'new') : undefined,
+        replaces: replaced && {
+          key_fingerprint: getKeyFingerprint(replaced.publicKey),
+          join_key_id: replaced.joinKeyId,
+        },
         contested: pendingApproval?.contested,
       },
       duplicated: row.isDuplicated,
@@ -411,10 +419,11 @@ export async function findAgents(
 function createMatcher(term: string): (row: AgentRow) => boolean {
   if (isLabelTerm(term)) return ({ labelText }) => labelText.includes(term)
   const isFingerprint = /^[\da-f]{32}$/.test(term)
-  return ({ searchText, record }) =>
-    searchText.includes(term) ||
-    term === record?.joinKeyId ||
-    (isFingerprint && record !== undefined && term === getKeyFingerprint(record.publicKey))
+  const matchesRecord = (record: AgentRecord | undefined): boolean =>
+    record !== undefined &&
+    (term === record.joinKeyId || (isFingerprint && term === getKeyFingerprint(record.publicKey)))
+  return ({ searchText, enrolledRecord, candidate }) =>
+    searchText.includes(term) || matchesRecord(enrolledRecord) || matchesRecord(candidate)
 }
 
 const SORT_DIRECTIONS: Record<AgentSearch['sort'], number> = { name: 0, recent: -1, silent: 1 }

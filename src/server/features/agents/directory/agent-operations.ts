@@ -29,8 +29,11 @@ const enrollmentSchema = object(
   "The agent's enrollment details. Omitted if the agent authenticates with a token instead " +
     'of enrolling.',
   {
-    enrolled_at: time('When the agent enrolled.'),
-    join_key_id: text('The ID of the join key that the agent used.'),
+    enrolled_at: time('When the agent first enrolled. Re-imaging does not change it.'),
+    join_key_id: text(
+      'The ID of the join key that the agent first enrolled with. If `cause` is `reimaged`, the ' +
+        'join key of the pending request.',
+    ),
     listen: list(
       'The endpoints that the agent may listen on. A trailing `*` matches any suffix.',
       text(''),
@@ -48,6 +51,12 @@ const enrollmentSchema = object(
           'cluster has no record of it (for example, after a restore from backup).',
         PENDING_CAUSES,
       ),
+    ),
+    replaces: optional(
+      object('ReplacedKey', 'The enrolled key pair. Only set if `cause` is `reimaged`.', {
+        key_fingerprint: text('The fingerprint of its public key.'),
+        join_key_id: text('The ID of the join key that the agent first enrolled with.'),
+      }),
     ),
     contested: optional(
       text(

@@ -79,6 +79,8 @@ interface AdmissionContext {
   readonly isOffline: (publicKey: string) => boolean
   /** Whether an operator has recently deleted the agent with this public key. */
   readonly wasRecentlyDeleted: (publicKey: string) => boolean
+  /** Whether an operator has rejected this re-imaged device's key pair. */
+  readonly isRejected: (key: string, candidate: AgentRecord) => boolean
   /** Looks up a tenant ('' for none). Returns undefined if agents cannot enroll there. */
   readonly findTenant: (id: string) => { readonly incarnation: string | undefined } | undefined
   readonly nowMs: number
@@ -172,6 +174,8 @@ function admitReimaged(
     return { status: 409, error: `${name} is enrolled with another key pair; ${hint}` }
   }
   const { key, agent } = existingAgent
+  if (context.isRejected(key, { ...agent, publicKey }))
+    return forbidden('an operator has rejected this key pair')
   const replacedPublicKey = agent.publicKey
   if (!context.isOffline(replacedPublicKey)) return createStillOnlineRejection(name)
   // A re-imaged device has no enrollment receipt, so a request with a receipt comes from the old

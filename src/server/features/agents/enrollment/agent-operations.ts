@@ -18,6 +18,7 @@ import type { NodeServices } from '../../feature.ts'
 import {
   AGENT_RECORD,
   AGENT_CHANGE_RECORD,
+  AGENT_REMOVAL_RECORD,
   agentKey,
   type AgentName,
   getAgentRecord,
@@ -26,6 +27,7 @@ import {
   getCandidate,
   getKeyFingerprint,
   isRemoved,
+  rejectionKey,
   splitAgentKey,
   VERSION_INCREMENTS,
 } from '../agent-record.ts'
@@ -37,6 +39,8 @@ import { getEnrollmentId, type AgentIndex } from './agent-index.ts'
 import { validateAgentAttributes } from './agent-attributes.ts'
 
 const NO_QUORUM_CODES = new Set<RecordErrorCode>(['minority', 'not-confirmed'])
+
+const REJECTION_TTL_MS = 30 * DAY_MS
 
 interface EnrollmentContext {
   readonly node: NodeServices
@@ -78,6 +82,33 @@ const approveAgent = operation({
   response: changeResultSchema,
   respond: async ({ node }: EnrollmentContext, { params: { name }, query }) =>
     approve(node, agentKey({ tenantId: query.tenant, name }), query.key_fingerprint),
+})
+
+const rejectAgent = operation({
+  id: 'rejectAgent',
+  method: 'POST',
+  path: '/agents/{name}/reject',
+  scope: 'write',
+  resource: 'device',
+  confinedBy: 'query',
+  summary: "Rejects the new key pair that requests an enrolled agent's name.",
+  description:
+    'The enrolled agent keeps its access, and the new key pair is refused for 30 days. Fails ' +
+    'with 409 unless a request with the `cause` `reimaged` is pending.',
+  params: AGENT_PARAMETERS.params,
+  query: {
+    ...AGENT_PARAMETERS.query,
+    key_fingerprint: optional(
+      nonEmpty(
+        text(
+          "The new key's expected fingerprint. If it does not match, the request fails with 409.",
+        ),
+      ),
+    ),
+  },
+  response: changeResultSchema,
+  respond: async ({ node }: EnrollmentContext, { params: { name }, query }) =>
+    reject(node, agentKey({ tenantId: query.tenant, name }), query.key_fingerprint),
 })
 
 const CHANGE_PROPERTIES = {
@@ -133,7 +164,8 @@ const removeAgent = operation({
   summary: "Revokes an enrolled agent's access.",
   description:
     "Within 2 s, all nodes close the agent's tunnels. The agent's name and key pair are " +
-    'rejected until the agent is deleted.',
+    'rejected until the agent is deleted. To refuse only the new key pair of a `reimaged` ' +
+    'agent, use `rejectAgent`.',
   ...AGENT_PARAMETERS,
   response: changeResultSchema,
   respond: async ({ node }: EnrollmentContext, { params: { name }, query: { tenant: tenantId } }) =>
@@ -158,7 +190,7 @@ const clearAgent = operation({
     clearOrRemove(node, agentKey({ tenantId, name })),
 })
 
-export const AGENT_OPERATIONS = [approveAgent, changeAgent, removeAgent, clearAgent]
+export const AGENT_OPERATIONS = [approveAgent, rejectAgent, changeAgent, removeAgent, clearAgent]
 
 async function approve(node: NodeServices, key: string, fingerprintClause: string | undefined) {
   const { records, config } = node
@@ -176,12 +208,8 @@ async function approve(node: NodeServices, key: string, fingerprintClause: strin
         "the key fingerprint from the agent's log (--key-fingerprint)",
     )
   }
-  const actualFingerprint = getKeyFingerprint(agent.publicKey)
-  if ((fingerprintClause ?? actualFingerprint) !== actualFingerprint)
-    return new ApiError(
-      'conflict',
-      `the fingerprint does not match: the key of ${key} has the fingerprint ${actualFingerprint}`,
-    )
+  const mismatch = checkFingerprint(key, agent, fingerprintClause)
+  if (mismatch !== undefined) return mismatch
   if (candidate !== undefined) return approveCandidate(node, key, candidate)
   if (agent.state === 'approved') return { durable: hasDurableStorage(config) }
   const value = { ...agent, state: 'approved', waiting: undefined } as const
@@ -202,6 +230,33 @@ async function approveCandidate(node: NodeServices, key: string, agent: AgentRec
   return new ApiError(
     'conflict',
     `the key pair of ${key} is already enrolled under the name ${outcome.key}`,
+  )
+}
+
+/** Stores the rejection, because the device would otherwise repeat its request within seconds. */
+async function reject({ records }: NodeServices, key: string, fingerprint: string | undefined) {
+  const { value: enrolledAgent, nowMs } = await records.beginCompareAndSet(AGENT_RECORD, key)
+  if (enrolledAgent === undefined) return notEnrolledError(key)
+  const candidate = getCandidate(records, key)?.agent
+  if (candidate === undefined)
+    return new ApiError('conflict', `no new key pair is requesting the name ${key}`)
+  const mismatch = checkFingerprint(key, candidate, fingerprint)
+  if (mismatch !== undefined) return mismatch
+  const id = rejectionKey(key, candidate)
+  const result = await records.put(AGENT_REMOVAL_RECORD, id, {}, nowMs + REJECTION_TTL_MS)
+  // Free the request's place in the waiting list. A leftover record has no effect.
+  if (records.get(CANDIDATE_RECORD, key)?.value.agent.publicKey === candidate.publicKey)
+    await records.delete(CANDIDATE_RECORD, key).catch(() => {})
+  const wasApproved = getAgentRecord(records, key)?.publicKey === candidate.publicKey
+  return wasApproved ? conflictError(key) : result
+}
+
+function checkFingerprint(key: string, agent: AgentRecord, expected: string | undefined) {
+  const actual = getKeyFingerprint(agent.publicKey)
+  if (expected === undefined || expected === actual) return undefined
+  return new ApiError(
+    'conflict',
+    `the fingerprint does not match: the key of ${key} has the fingerprint ${actual}`,
   )
 }
 

@@ -13,6 +13,7 @@ import {
   CANDIDATE_RECORD,
   getCandidate,
   getKeyFingerprint,
+  isRejected,
   splitAgentKey,
   VERSION_INCREMENTS,
 } from '../agent-record.ts'
@@ -239,6 +240,7 @@ export class EnrollmentLedger {
       nowMs,
       countJoinKeyUses: agentIndex.createUseCounter(records),
       getCandidate: (key: string) => getCandidate(records, key),
+      isRejected: (key: string, candidate: AgentRecord) => isRejected(records, key, candidate),
       findCandidateByPublicKey: (publicKey: string) => {
         const matchingCandidate = records
           .list(CANDIDATE_RECORD)
