@@ -402,9 +402,8 @@ export async function findAgents(
   let total = 0
   let topRows: readonly AgentRow[] = []
   for await (const batch of agents.scanBatches()) {
-    const matchingRows = batch.filter(
-      (row) => isInTenant(row) && matchers.every((matches) => matches(row)),
-    )
+    let matchingRows = tenant === undefined ? batch : batch.filter(isInTenant)
+    for (const matches of matchers) matchingRows = matchingRows.filter(matches)
     for (const row of matchingRows) counts[row.state] += 1
     const rowsInState =
       state === 'all' ? matchingRows : matchingRows.filter((row) => row.state === state)
