@@ -3,7 +3,8 @@
  * `App.Example.com.:8000` → `app.example.com`.
  */
 export function normalizeHost(host: string): string {
-  return host.replace(/:\d*$/, '').replace(/\.$/, '').toLowerCase()
+  const name = host.includes(':') ? host.replace(/:\d*$/, '') : host
+  return (name.endsWith('.') ? name.slice(0, -1) : name).toLowerCase()
 }
 
 /**
@@ -16,6 +17,7 @@ export function findByHost<Value>(
   values: ReadonlyMap<string, Value>,
   name: string,
 ): Value | undefined {
+  if (values.size === 0) return undefined
   const exactMatch = values.get(name)
   if (exactMatch !== undefined) return exactMatch
   const dotIndex = name.indexOf('.')

@@ -32,9 +32,11 @@ export function isIpAddress(host: string): boolean {
   return isIpv4(host) || /^\[?[0-9a-fA-F]*:[0-9a-fA-F:.]*\]?$/.test(host)
 }
 
+const OCTET = String.raw`(?:25[0-5]|2[0-4]\d|[01]?\d?\d)`
+const IPV4_ADDRESS = new RegExp(String.raw`^(?:${OCTET}\.){3}${OCTET}$`)
+
 function isIpv4(host: string): boolean {
-  const parts = host.split('.')
-  return parts.length === 4 && parts.every((part) => /^\d{1,3}$/.test(part) && Number(part) <= 255)
+  return IPV4_ADDRESS.test(host)
 }
 
 /** Whether `address` is a loopback address or `localhost`. */

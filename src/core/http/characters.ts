@@ -25,10 +25,17 @@ export const COLON = 0x3a
 /** Regular expression source that matches an HTTP token. */
 export const TOKEN_PATTERN = "[!#$%&'*+\\-.^_`|~0-9A-Za-z]+"
 
+const NON_TEXT_CHARACTER = /[^\t -~\x80-\xff]/
+
+/** Whether all characters are in TEXT_CLASS. On text, a pattern is faster than `skipClass`. */
+export function isFieldText(text: string): boolean {
+  return !NON_TEXT_CHARACTER.test(text)
+}
+
 const CHARACTER_CLASSES = Uint8Array.from({ length: 256 }, (_, code) => {
   const isVisible = (code > SP && code < 0x7f) || code >= 0x80
   const token = new RegExp(TOKEN_PATTERN).test(String.fromCharCode(code))
-  const text = isVisible || code === SP || code === HTAB
+  const text = isFieldText(String.fromCharCode(code))
   return (token ? TOKEN_CLASS : 0) | (text ? TEXT_CLASS : 0) | (isVisible ? TARGET_CLASS : 0)
 })
 

@@ -1,6 +1,6 @@
 import { assert } from '#std/assert.ts'
 import { COLON, CR, isToken, LF, SP, TEXT_CLASS, TOKEN_CLASS } from '../../http/characters.ts'
-import { isAllInClass, isWhitespace, skipClassBytes, toLatin1Bytes } from '../../http/characters.ts'
+import { isFieldText, isWhitespace, skipClassBytes, toLatin1Bytes } from '../../http/characters.ts'
 import type { RawHeaders } from '../../http/headers.ts'
 import { HttpViolation } from './violation.ts'
 
@@ -84,7 +84,7 @@ function formatLine(name: string, value: string): string {
 
 /** Returns `value`, after asserting that it cannot inject a line break. */
 export function checkFieldValue(value: string): string {
-  assert(isAllInClass(value, TEXT_CLASS), 'a field value must not contain control characters')
+  assert(isFieldText(value), 'a field value must not contain control characters')
   return value
 }
 

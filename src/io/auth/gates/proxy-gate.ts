@@ -105,7 +105,8 @@ export class ProxyGate {
 
   /** Returns the id of the tenant that owns the host's domain, or '' if there is none. */
   findTenantByHost(host: string): string {
-    return this.options.tenantDomains.get(getParentDomain(host)) ?? ''
+    const { tenantDomains } = this.options
+    return tenantDomains.size === 0 ? '' : (tenantDomains.get(getParentDomain(host)) ?? '')
   }
 
   /**

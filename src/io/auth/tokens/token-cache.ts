@@ -14,6 +14,7 @@ interface Entry {
 export class TokenCache {
   /** Cache entries by token hash, ordered from least to most recently used. */
   private readonly entries: BoundedMap<string, Entry>
+  private newest: Entry | undefined
 
   constructor(entriesMax: number) {
     this.entries = new BoundedMap(entriesMax)
@@ -27,14 +28,19 @@ export class TokenCache {
   get(tokenHash: string, keysVersion: number): Grant | undefined {
     const entry = this.entries.get(tokenHash)
     if (entry === undefined) return undefined
-    this.entries.delete(tokenHash)
-    if (entry.keysVersion !== keysVersion) return undefined
-    this.entries.set(tokenHash, entry)
+    if (entry.keysVersion !== keysVersion) return void this.entries.delete(tokenHash)
+    if (entry !== this.newest) this.append(tokenHash, entry)
     return entry.grant
   }
 
   set(tokenHash: string, grant: Grant, keysVersion: number): void {
-    this.entries.set(tokenHash, { grant, keysVersion })
+    this.append(tokenHash, { grant, keysVersion })
+  }
+
+  private append(tokenHash: string, entry: Entry): void {
+    this.entries.delete(tokenHash)
+    this.entries.set(tokenHash, entry)
+    this.newest = entry
   }
 }
 

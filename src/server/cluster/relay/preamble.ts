@@ -253,8 +253,9 @@ function decodeRoutingFields(bytes: Uint8Array): PreambleDecodeResult {
   const listenerEnd = traceEnd + (isForListener ? LISTENER_ID_BYTES : 0)
   const byteLength = listenerEnd + (hasProxyHeader ? 1 + (bytes[listenerEnd] ?? 0) : 0)
   if (bytes.length < HEADER_BYTES || bytes.length < byteLength) return { kind: 'more' }
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, byteLength)
   const readString = (start: number, length: number): string =>
-    Buffer.from(bytes.subarray(start, start + length)).toString('utf8')
+    buffer.toString('utf8', start, start + length)
   const tenantId = readString(HEADER_BYTES + endpointLength, tenantLength)
   if (kind === CALL_KIND) {
     const call = { name: readString(HEADER_BYTES, endpointLength), callerId: tenantId }

@@ -110,12 +110,10 @@ export function isHeaderVariant(name: string, lowerName: string): boolean {
   return name.length === lowerName.length && matchPrefix(name, lowerName) !== 'none'
 }
 
-/**
- * Whether `name` starts with `lowerPrefix`, ignoring case and treating any punctuation as `-`, as
- * some servers do.
- */
-function hasHeaderPrefix(name: string, lowerPrefix: string): boolean {
-  return matchPrefix(name, lowerPrefix) !== 'none'
+/** Like `isHeaderVariant`, for many names and prefixes in one pass. */
+function compileVariants(names: readonly string[], prefixes: readonly string[]): RegExp {
+  const alternatives = [...names.map((name) => `${name}$`), ...prefixes].join('|')
+  return new RegExp(`^(?:${alternatives.replaceAll('-', '[^a-z0-9]')})`, 'i')
 }
 
 /**
@@ -142,31 +140,30 @@ const FORWARD_AUTH_HEADER_NAMES = FORWARD_AUTH_CONVENTIONS.flatMap(
       (name) => prefix + name,
     ),
 )
+const FORWARD_AUTH_HEADER = compileVariants(FORWARD_AUTH_HEADER_NAMES, FORWARD_AUTH_HEADER_PREFIXES)
 
 /**
  * Whether `name` is a forward auth identity header, including variants such as `X_Forwarded_User`.
  */
 export function isForwardAuthHeader(name: string): boolean {
-  return (
-    FORWARD_AUTH_HEADER_NAMES.some((lowerName) => isHeaderVariant(name, lowerName)) ||
-    FORWARD_AUTH_HEADER_PREFIXES.some((prefix) => hasHeaderPrefix(name, prefix))
-  )
+  return FORWARD_AUTH_HEADER.test(name)
 }
 
 /** The header prefixes of Grafana and Gitea, Cloudflare Access, Google IAP, AWS ALB and Azure. */
-const AUTH_PROXY_PREFIXES = [
-  'x-webauth-',
-  'cf-access-authenticated-user-',
-  'x-goog-authenticated-user-',
-  'x-amzn-oidc-identity',
-  'x-ms-client-principal',
-]
+const AUTH_PROXY_HEADER = compileVariants(
+  [],
+  [
+    'x-webauth-',
+    'cf-access-authenticated-user-',
+    'x-goog-authenticated-user-',
+    'x-amzn-oidc-identity',
+    'x-ms-client-principal',
+  ],
+)
 
 /** Whether an authenticating proxy names the user in this header, without a signature. */
 export function isAuthProxyHeader(name: string): boolean {
-  return (
-    isForwardAuthHeader(name) || AUTH_PROXY_PREFIXES.some((prefix) => hasHeaderPrefix(name, prefix))
-  )
+  return isForwardAuthHeader(name) || AUTH_PROXY_HEADER.test(name)
 }
 
 function getMatchedKind(candidate: string, match: 'exact' | 'look-alike'): HeaderKind {

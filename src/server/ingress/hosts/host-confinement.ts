@@ -1,4 +1,4 @@
-import { isHeader, type RawHeaders } from '#core/http/headers.ts'
+import { headerValue, isHeader, type RawHeaders } from '#core/http/headers.ts'
 import { mapResourceUrls } from '#core/http/path-headers.ts'
 import type { RouteKey } from '#core/routing-table/route-key.ts'
 import { getTenantDomains } from '#io/auth/settings.ts'
@@ -60,12 +60,13 @@ export class HostConfinement {
    * trailing dot or another port for a different site.
    */
   selectHost(authorized: AuthorizedRequest, policy: HostPolicy): string {
-    const { host, endpointId = '' } = authorized.request
+    const { request, routeKey, mount } = authorized
+    const { host, endpointId = '' } = request
     if (policy === 'any') return host
     const name = normalizeHost(host)
-    if (this.belongsToEndpoint(name, authorized)) return withPort(name, this.selectPort(host))
+    if (this.belongsToEndpoint(name, routeKey, mount)) return withPort(name, this.selectPort(host))
     const publicName = this.findPublicName(authorized)
-    const hasPublicName = publicName !== undefined && this.belongsToEndpoint(publicName, authorized)
+    const hasPublicName = publicName !== '' && this.belongsToEndpoint(publicName, routeKey)
     const mayBeNamed = policy === 'assigned-or-named' && (this.publicUrl === null || !hasPublicName)
     if (mayBeNamed && this.namesEndpoint(name, authorized))
       return withPort(name, this.selectPort(host))
@@ -85,18 +86,19 @@ export class HostConfinement {
     )
   }
 
-  private belongsToEndpoint(name: string, { routeKey, mount }: AuthorizedRequest): boolean {
+  private belongsToEndpoint(name: string, routeKey: RouteKey, mount?: Mount): boolean {
     const { hosts, publicOrigins } = this.options
     const claim = hosts.findConfigured(name) === undefined ? hosts.find(name) : undefined
     if (claim === undefined) return publicOrigins.getOrigin(name, routeKey, mount) !== undefined
     return isHostOrWildcard(name) && toRouteKey(claim.tenantId, claim.endpointId) === routeKey
   }
 
-  private findPublicName({ request, routeKey, tenantId }: AuthorizedRequest): string | undefined {
+  private findPublicName({ request, routeKey, tenantId }: AuthorizedRequest): string {
     const { tenants, publicOrigins } = this.options
-    const [domain] = getTenantDomains(tenants.get(tenantId) ?? { domains: [] })
+    const tenant = tenants.get(tenantId)
+    const domain = tenant && getTenantDomains(tenant)[0]
     if (domain !== undefined) return `${request.endpointId}.${domain}`.toLowerCase()
-    return URL.parse(publicOrigins.getDefaultOrigin(routeKey) ?? '')?.hostname
+    return normalizeHost(publicOrigins.formatDefaultHost(routeKey))
   }
 
   /** Keeps the client's port, unless `proxy.public_url` has a different one. */
@@ -123,7 +125,7 @@ export function withClientLocation(
   serviceHost: string,
   clientHost: string,
 ): RawHeaders {
-  if (clientHost === '') return headers
+  if (clientHost === '' || headerValue(headers, 'location') === undefined) return headers
   return headers.map((text, i) =>
     i % 2 === 1 && isHeader(headers[i - 1] as string, 'location')
       ? replaceUrlHost(text, serviceHost, clientHost)

@@ -57,10 +57,13 @@ export class PublicOrigins {
 
   /** Returns the origin that `sharing.domain` or `proxy.public_url` gives the endpoint, if any. */
   getDefaultOrigin(routeKey: RouteKey): string | undefined {
-    return this.getOrigin(
-      this.options.shareDomain?.getHost(routeKey) ?? this.url.hostname.replace('*', () => routeKey),
-      routeKey,
-    )
+    return this.getOrigin(this.formatDefaultHost(routeKey), routeKey)
+  }
+
+  /** Returns the host of the default origin, without checking that it leads to the endpoint. */
+  formatDefaultHost(routeKey: RouteKey): string {
+    const { shareDomain } = this.options
+    return shareDomain?.getHost(routeKey) ?? this.url.hostname.replace('*', () => routeKey)
   }
 
   private resolveRouteKey(name: string, mount: Mount | undefined): RouteKey | undefined {
