@@ -130,6 +130,9 @@ describe.each(['state_dir', 'PostgreSQL'])('acknowledged writes with %s', (store
       const asked = enrollAt(node.url, name, joinKey)
       await eventually(async () => expect(asked()).rejects.toThrow('waits for the approval'))
     }
+    const reimageKey = await makeJoinKey(node, { uses: 2, reenroll: 'approve' })
+    await enrollAt(node.url, 'pump-4', reimageKey)()
+    await expect(enrollAt(node.url, 'pump-4', reimageKey)()).rejects.toThrow('approval')
     const service = await HttpService.start((_, response) => response.writeHead(404).end())
     onTestFinished(async () => service.close())
 
@@ -139,6 +142,8 @@ describe.each(['state_dir', 'PostgreSQL'])('acknowledged writes with %s', (store
       await writer.send(publishRelease, { body: { signature: await makeRollback({ version }) } })
     await writer.writePlainly({
       publishRelease: { body: { signature: await release.sign() } },
+      approveAgent: { params: { name: 'pump-1' }, query: {} },
+      rejectAgent: { params: { name: 'pump-4' }, query: {} },
       withdrawRelease: { params: { version: VERSION } },
       withdrawRollback: { params: { version: '98.0.1' }, query: {} },
     })
