@@ -14,5 +14,5 @@ export async function assertUnchanged<Document>(
 ): Promise<void> {
   const current = getVersion(await api.call<Document>('GET', path))
   if (JSON.stringify(current) !== JSON.stringify(shown))
-    throw new Error('this was changed or deleted in the meantime; review it and try again')
+    throw new Error('this was changed or deleted in the meantime; cancel, and review it')
 }

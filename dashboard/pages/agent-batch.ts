@@ -75,7 +75,7 @@ export async function removeAgent(
   return api.call('POST', buildAgentPath(agent, '/remove'))
 }
 
-/** Fetches an agent's current enrollment. Rejects if another key pair has taken over its name. */
+/** Fetches an agent's current enrollment. Rejects if its key pair is not the one that was shown. */
 export async function fetchSameEnrollment(
   api: ApiClient,
   agent: ListedAgentDocument,
@@ -83,7 +83,7 @@ export async function fetchSameEnrollment(
   const { enrollment } = await api.call<AgentDetailDocument>('GET', buildAgentPath(agent))
   if (enrollment && enrollment.key_fingerprint === agent.enrollment?.key_fingerprint)
     return enrollment
-  throw new Error('nothing was changed, because another key pair now has this name')
+  throw new Error('nothing was changed, because this name now has a different key pair or request')
 }
 
 /** Includes the key fingerprint, so that a key pair that takes over the name is not selected. */

@@ -94,6 +94,7 @@ export function AgentIdentities(props: { agents: readonly ListedAgentDocument[] 
           contested,
           replaces,
           key_fingerprint: fingerprint,
+          join_key_id: joinKeyId,
         } = agent.enrollment ?? {}
         return (
           <li key={getSelectionKey(agent)}>
@@ -110,7 +111,7 @@ export function AgentIdentities(props: { agents: readonly ListedAgentDocument[] 
               <Fingerprint value={fingerprint} />
             ) : (
               <span>
-                <span class="detail">New key pair</span>
+                <span class="detail">New key pair, from join key {joinKeyId}</span>
                 <Fingerprint value={fingerprint} />
                 <span class="detail">Enrolled key pair</span>
                 <Fingerprint value={replaces.key_fingerprint} />
@@ -125,7 +126,8 @@ export function AgentIdentities(props: { agents: readonly ListedAgentDocument[] 
 
 export const APPROVAL_NOTE = 'Compare each key fingerprint with the one in the agent’s log.'
 export const REJECTION_NOTE =
-  'The new key pair is refused for 30 days. The enrolled key pair keeps its access.'
+  'The new key pair is refused for 30 days. The enrolled key pair keeps its access. ' +
+  'To stop further requests, also delete the join key.'
 export const REMOVAL_NOTE =
   'Removal closes all tunnels, and no key pair can connect under the name.'
 

@@ -73,7 +73,7 @@ export function EndpointBlock({ endpoint, block }: BlockProps): JSX.Element {
           expires <TimeUntil time={until} />.{reason !== undefined && ` Reason: ${reason}`}
         </p>
         <Action label="Unblock" question={`Unblock ${subject}?`} run={unblock}>
-          <p>Its agents and clients will be able to connect again.</p>
+          <p>This lifts the block. Tokens and access rules still apply.</p>
         </Action>
       </div>
     )

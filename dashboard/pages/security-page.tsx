@@ -166,7 +166,7 @@ function Bans({ limits }: LimitsProps): JSX.Element {
             </span>
           </span>
           <Action label="Unban" question={`Unban ${address}?`} run={async () => unban(address)}>
-            <p>Clients at this address will be able to connect again.</p>
+            <p>This lifts the address’s bans. Access rules and rate limits still apply.</p>
           </Action>
         </li>
       ))}
@@ -219,7 +219,10 @@ function Revocations(): JSX.Element {
             question={`Restore the tokens ${revocation.id}?`}
             run={async () => restore(revocation)}
           >
-            <p>Clients and agents with these tokens will be able to connect again.</p>
+            <p>
+              These tokens will be accepted again, unless they have expired or another revocation
+              covers them.
+            </p>
           </Action>
         </li>
       ))}

@@ -409,7 +409,7 @@ test('a question names its agent, and keeps the agent and its place when the lis
   await node.api.get('clearAgent', { params: { name: 'pump-1' } })
   await enrollWaiting(node, ['pump-1'])
   await page.keyboard.press('Enter')
-  await page.getByRole('alert').getByText('another key pair now has this name').waitFor()
+  await page.getByRole('alert').getByText('a different key pair or request').waitFor()
   expect(await statesOf(node)).toEqual(['pending', 'gone'])
 })
 
@@ -473,11 +473,12 @@ async function requestReimage(node) {
 
 test('rejecting a re-image request keeps the enrolled device, and Remove names both key pairs', async () => {
   const node = await startEnrollingNode()
-  const { params, original, enrolled, newcomer, request } = await requestReimage(node)
+  const { params, original, enrolled, joinKey, newcomer, request } = await requestReimage(node)
   const dashboard = await openAgents(node)
   const { page } = dashboard
   await page.getByRole('button', { name: 'Remove', exact: true }).click()
   await page.getByRole('dialog').getByText('locks out both').waitFor()
+  await page.getByRole('dialog').getByText(`New key pair, from join key ${joinKey.id}`).waitFor()
   expect(await page.locator('dialog .fingerprint').allTextContents()).toEqual([
     request.key_fingerprint,
     enrolled.enrollment.key_fingerprint,
