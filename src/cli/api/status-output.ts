@@ -112,7 +112,7 @@ export function* getWriteWarnings({
   if (durable === false) {
     yield (
       'piko: warning: the node has not saved this change to disk, so it may be lost if all ' +
-        'nodes stop; set state_dir, or check that it is writable\n'
+      'nodes stop; set state_dir, or check that it is writable\n'
     )
   }
   for (const { id, error } of missingNodes) {

@@ -91,13 +91,13 @@ function* findWarnings(config: InitConfig, plan: Plan): Iterable<string> {
   } else if (EXAMPLE_EMAIL.test(config.email)) {
     yield (
       `${config.email} is an example address, which a certificate authority may ` +
-        `reject; set acme.email to your own address in ${join(config.dir, plan.settingsFile)}`
+      `reject; set acme.email to your own address in ${join(config.dir, plan.settingsFile)}`
     )
   }
   if (config.image === '' && config.for === 'kubernetes') {
     yield (
       `the cluster needs an image, and this build has none; run "${PUSH_COMMAND}" in the Piko ` +
-        `repository, and set image.repository in ${join(config.dir, plan.settingsFile)}`
+      `repository, and set image.repository in ${join(config.dir, plan.settingsFile)}`
     )
   } else if (config.image === '' && config.for === 'compose' && !isInImage()) {
     yield 'the node needs the image piko:latest; build it with "make image" in the Piko repository'
@@ -105,7 +105,7 @@ function* findWarnings(config: InitConfig, plan: Plan): Iterable<string> {
   if (config.for === 'vm' && isInImage()) {
     yield (
       'these paths are inside the container, and the keys are lost with it unless they are on a ' +
-        'volume; for a Docker host, pass --for compose'
+      'volume; for a Docker host, pass --for compose'
     )
   }
 }

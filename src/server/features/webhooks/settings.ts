@@ -37,7 +37,7 @@ const webhookSection = section(
       if (!key.isSet) {
         yield (
           '"secret" is required: without it, receivers cannot distinguish Piko\'s events ' +
-            'from forged ones'
+          'from forged ones'
         )
       } else {
         const error = validateSecrets(key.reveal())

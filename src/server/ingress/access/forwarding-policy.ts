@@ -55,14 +55,14 @@ export class ForwardingPolicy {
     if (this.settings.forwarded === undefined) {
       yield (
         'with an access rule, proxy.forwarded defaults to strict for all endpoints: identity ' +
-          'headers from load balancers are removed, and raw TCP connections to HTTP listeners ' +
-          'are refused (set proxy.forwarded to choose another mode)'
+        'headers from load balancers are removed, and raw TCP connections to HTTP listeners ' +
+        'are refused (set proxy.forwarded to choose another mode)'
       )
     }
     if (this.hosts === 'assigned-or-named') {
       yield (
         'with an access rule, hosts are confined for all endpoints: a Host that does not ' +
-          'belong to the endpoint is replaced (set proxy.confine_host: false to pass it on)'
+        'belong to the endpoint is replaced (set proxy.confine_host: false to pass it on)'
       )
     }
   }

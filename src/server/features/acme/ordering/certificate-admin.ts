@@ -148,20 +148,20 @@ export function* getRateLimitWarnings(plannedName: PlannedName, nowMs: number): 
   if (issueCount >= WEEKLY_CERTIFICATES_MAX - 1) {
     yield (
       `${issueCount} certificates have been issued for ${name} in the last 7 days; Let's ` +
-        `Encrypt allows ${WEEKLY_CERTIFICATES_MAX} per week, and after that only one every 34 ` +
-        'hours'
+      `Encrypt allows ${WEEKLY_CERTIFICATES_MAX} per week, and after that only one every 34 ` +
+      'hours'
     )
   }
   if (failedValidations >= FAILED_VALIDATIONS_MAX - 1) {
     yield (
       `${failedValidations} validations of ${name} have failed; Let's Encrypt allows ` +
-        `${FAILED_VALIDATIONS_MAX} failures per hour, and after that only one every 12 minutes`
+      `${FAILED_VALIDATIONS_MAX} failures per hour, and after that only one every 12 minutes`
     )
   }
   if (deferral !== undefined) {
     yield (
       `the order was deferred: ${deferral.reason}. Let's Encrypt allows 50 new certificates ` +
-        'per domain every 7 days'
+      'per domain every 7 days'
     )
   }
 }

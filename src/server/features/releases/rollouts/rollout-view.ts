@@ -131,13 +131,13 @@ export class RolloutView {
     if (otherBuildCount > 0) {
       yield (
         `${otherBuildCount} of ${progress.total} devices run another build of ` +
-          `${rollout.version}; ${OTHER_BUILD_REMEDY}`
+        `${rollout.version}; ${OTHER_BUILD_REMEDY}`
       )
     }
     if (progress.total === 0) {
       yield (
         `no known device is in the group "${group}"; devices join it with "piko install ` +
-          `agent --update-key <file> --update-group ${group}"`
+        `agent --update-key <file> --update-group ${group}"`
       )
     } else if (rollout.percent > 0 && progress.selected === 0 && progress.updated < progress.total)
       yield `${rollout.percent}% selects no device of the group's ${progress.total}`
@@ -145,7 +145,7 @@ export class RolloutView {
     if (newer.length > 0) {
       yield (
         `${countDevices(newer)} of ${progress.total} devices run a version newer than ` +
-          `${rollout.version}; they count as updated, and will not downgrade`
+        `${rollout.version}; they count as updated, and will not downgrade`
       )
     }
     const signers = listSignatures(this.services.records, rollout.version)
@@ -156,8 +156,8 @@ export class RolloutView {
     if (signers.length > 0 && rejecting.length > 0) {
       yield (
         `${countDevices(rejecting)} of ${progress.total} devices will reject ` +
-          `${rollout.version}, because they pin no key with an unexpired signature ` +
-          `(${signers.join(', ')})`
+        `${rollout.version}, because they pin no key with an unexpired signature ` +
+        `(${signers.join(', ')})`
       )
     }
   }

@@ -72,8 +72,8 @@ function* findTrustedProxyOverlaps(
   if (names.length === 0) return
   yield (
     `the "networks" of ${formatNames(names)} overlap proxy.trusted_proxies. If a proxy does ` +
-      'not forward the client IP, all of its clients get access. A host in both lists can also ' +
-      'spoof any IP. Remove the overlap'
+    'not forward the client IP, all of its clients get access. A host in both lists can also ' +
+    'spoof any IP. Remove the overlap'
   )
 }
 
@@ -101,8 +101,8 @@ function* findUncoveredTenants(
     if (uncoveredIds.length === 0) continue
     yield (
       `${formatRuleName(rule, rules.indexOf(rule))} does not match tenant endpoints, so the ` +
-        `endpoints of ${formatNames(uncoveredIds)} are open to every valid token; add a rule ` +
-        'with endpoint "*" and tenant "*"'
+      `endpoints of ${formatNames(uncoveredIds)} are open to every valid token; add a rule ` +
+      'with endpoint "*" and tenant "*"'
     )
     return
   }
@@ -131,8 +131,8 @@ export function* findHttpOnlyOverrides(rules: readonly AccessRule[]): Generator<
   if (names.length === 0) return
   yield (
     `sharing.http_only does not apply to the shares that match ${formatNames(names)}, so they ` +
-      'can expose a TCP service or a whole network to anonymous clients; narrow or delete each ' +
-      'rule that is not meant as an exception'
+    'can expose a TCP service or a whole network to anonymous clients; narrow or delete each ' +
+    'rule that is not meant as an exception'
   )
 }
 
