@@ -22,6 +22,8 @@ export class GrpcClient {
   constructor({ port }: HostPort, credentials: ChannelCredentials, options: ChannelOptions = {}) {
     this.client = new Client(`127.0.0.1:${port}`, credentials, {
       'grpc.max_receive_message_length': -1,
+      // Node 26 refuses an IP address as the TLS server name.
+      'grpc.ssl_target_name_override': 'localhost',
       'grpc.use_local_subchannel_pool': 1,
       ...options,
     })
