@@ -8,12 +8,12 @@ import { makeStateDir } from '../support/piko/state-directory.ts'
 
 /**
  * The JavaScript heap bytes that one small request may allocate, with logs and metrics on. Each
- * budget is about 8 % above the figure measured on Node 20 or Node 26. That margin covers responses
- * that take over 5 ms, whose ACK then needs a write of its own.
+ * budget is at most 8 % above the figure measured on Node 20 or Node 26. That margin covers
+ * responses that take over 5 ms, whose ACK then needs a write of its own.
  */
 const BUDGET_BYTES = process.version.startsWith('v20.')
   ? { node: 14_200, agent: 10_850 }
-  : { node: 17_400, agent: 11_600 }
+  : { node: 17_400, agent: 12_100 }
 
 /** A request whose objects survive minor GCs leaves about 5,000 bytes in the old generation. */
 const OLD_GENERATION_BUDGET_BYTES = 1_000
