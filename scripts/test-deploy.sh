@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds a release, and tests its image, charts and executables, its publishing and the demo. The
 # container engine and the registries run in a separate network namespace, and are removed afterwards.
-# Requires root, apt-get, Helm 3.19+, Docker Compose, and Pebble or Go 1.25+. Two tests are skipped
+# Requires root, apt-get, Helm 3.19+, Docker Compose, and Pebble or Go 1.27. Two tests are skipped
 # without cosign 3 and gh. If micromamba is available, it installs the programs that are missing.
 # The exit code is 3 when this machine cannot run a container engine.
 set -euo pipefail

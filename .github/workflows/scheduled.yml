@@ -48,7 +48,7 @@ jobs:
     timeout-minutes: 240
     # test.yml explains the container and the first three steps.
     container:
-      image: node:20.19-bookworm
+      image: node:26-bookworm
       options: --privileged --init
       volumes:
         # The tests' container engines store their data in /tmp, and overlayfs cannot be nested.
@@ -64,7 +64,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
-          go-version: '1.26'
+          go-version: '1.27'
           cache: false
       - name: Let git read the checkout, which the runner's user owns
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"

@@ -1,4 +1,4 @@
-# Runs the stages of .ci/run in parallel, with the oldest supported Node. The release workflow calls it.
+# Runs the stages of .ci/run in parallel. The release workflow calls it.
 name: test
 
 on:
@@ -17,7 +17,7 @@ jobs:
       matrix:
         targets:
           - check test test-slow test-docs
-          - test-system test-workers
+          - test-system test-workers test-oldest-node
           - test-integration
           - test-load
     runs-on: ubuntu-24.04
@@ -26,7 +26,7 @@ jobs:
     # network and mount namespaces need root and --privileged, or they would be skipped. --init
     # reaps the orphans of processes that tests kill.
     container:
-      image: node:20.19-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -34,10 +34,10 @@ jobs:
           # Tests build earlier releases from their commits.
           fetch-depth: 0
           persist-credentials: false
-      # Pebble needs Go 1.25, and Debian 12 has 1.19.
+      # The tests need Go 1.27, and Debian 12 has 1.19.
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
-          go-version: '1.26'
+          go-version: '1.27'
           cache: false
       - name: Let git read the checkout, which the runner's user owns
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
