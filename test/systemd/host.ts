@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import {
   cpSync,
@@ -13,6 +13,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { promisify } from 'node:util'
 import { afterAll } from 'vitest'
 import { eventually } from '../support/runner/eventually.ts'
 
@@ -46,18 +47,32 @@ afterAll(() => {
   }
 })
 
+const makeRootPath = () => join(mkdtempSync(join(tmpdir(), 'piko-host-')), 'root')
+const COPY_ROOT = ['-a', '--reflink=auto', PIKO_SYSTEMD_ROOT]
+
+/** Copies a machine's files without blocking the servers that concurrent tests run. */
+export async function copyRoot(): Promise<string> {
+  const root = makeRootPath()
+  await promisify(execFile)('cp', [...COPY_ROOT, root])
+  return root
+}
+
 /** A machine with Debian and its systemd, in a container. scripts/test-systemd.sh prepares it. */
 export class Host {
-  readonly root = join(mkdtempSync(join(tmpdir(), 'piko-host-')), 'root')
+  readonly root: string
   private readonly name: string
   private readonly network: string[] = []
   private container: ChildProcess | undefined
   private systemdPid = ''
 
-  /** Without `number`, the last of its address, the machine is in the network of the test. */
-  constructor(name: string, number?: number) {
+  /**
+   * Without `number`, the last of its address, the machine is in the network of the test. `root`
+   * comes from `copyRoot`.
+   */
+  constructor(name: string, number?: number, root?: string) {
     this.name = name
-    execFileSync('cp', ['-a', '--reflink=auto', PIKO_SYSTEMD_ROOT, this.root])
+    this.root = root ?? makeRootPath()
+    if (root === undefined) execFileSync('cp', [...COPY_ROOT, this.root])
     this.save('/etc/hostname', `${name}\n`)
     execFileSync('chroot', [this.root, 'useradd', '--create-home', '--shell=/bin/bash', USER])
     this.save(`/etc/sudoers.d/${USER}`, `${USER} ALL=(ALL) NOPASSWD:ALL\n`)

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
+import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
 import { getFallbackStatusPath } from '#core/protocol/updates.ts'
 import { VERSION } from '#std/version.ts'
@@ -7,7 +8,7 @@ import { relabelBundle } from '../support/piko/releases.ts'
 import { startShared } from '../support/runner/clean-up.ts'
 import { eventually } from '../support/runner/eventually.ts'
 import { Pebble } from '../support/tls/pebble.ts'
-import { Host, makeNetwork, NODE_ADDRESS } from './host.ts'
+import { copyRoot, Host, makeNetwork, NODE_ADDRESS } from './host.ts'
 import { startService } from './traffic.ts'
 
 export const DOMAIN = 'piko.example.com'
@@ -84,7 +85,8 @@ export class Fleet {
 
   /** Boots a machine with this build in /opt/piko, and the keys and tokens in root's home. */
   async addDevice(name: string): Promise<Device> {
-    const device = new Device(name, 100 + this.hosts.length, this.web)
+    const root = await copyRoot()
+    const device = new Device(name, 100 + this.hosts.length, this.web, root)
     device.save('/etc/machine-id', `${hash('md5', name)}\n`)
     device.copy(join(this.server.root, 'root', 'public'), '/root')
     await this.boot(device, VERSION)
@@ -93,7 +95,7 @@ export class Fleet {
 
   private async boot(host: Host, version: string): Promise<void> {
     this.hosts.push(host)
-    host.copy(process.execPath, '/usr/bin/node')
+    await cp(process.execPath, join(host.root, 'usr/bin/node'))
     host.save('/opt/piko', buildVersion(version))
     host.save('/etc/hosts', `127.0.0.1 localhost\n${NODE_ADDRESS} ${DOMAIN}\n`)
     host.save('/etc/ca.pem', this.rootPem)
@@ -113,8 +115,8 @@ export const CONNECT_FLAGS = `--connect.url https://${DOMAIN} --connect.tls.root
 export class Device extends Host {
   private readonly listener: string
 
-  constructor(name: string, number: number, web: string) {
-    super(name, number)
+  constructor(name: string, number: number, web: string, root: string) {
+    super(name, number, root)
     this.listener = `http ${name} ${web} --join-key-file join-key`
   }
 
