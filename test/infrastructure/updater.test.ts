@@ -111,13 +111,15 @@ test('a device with BusyBox installs and updates', async () => {
 test.each(['.cjs', '.tgz'])('an allowlist changes during the download of a %s', async (suffix) => {
   const { host, proxy, install, update } = await startDevice({ hasOwnNode: true })
   const download = new EventEmitter()
-  proxy.intercept = async (path) => {
-    if (path.includes(suffix) && download.emit('start')) await once(download, 'resume')
+  proxy.intercept = async (path, response) => {
+    if (path.includes(suffix) && download.emit('start', response)) await once(download, 'resume')
     return false
   }
   const updates = Promise.all([update(), update()])
-  await once(download, 'start')
+  const [heldResponse] = await once(download, 'start')
   expect(await install('db:1')).toContain('access to other:1')
+  // A change that waited for the lock would also succeed, once the download had timed out.
+  expect(heldResponse.closed).toBe(false)
   download.emit('resume')
   const output = (await updates).map((result) => `${result.code} ${result.output}`).join('')
   expect(output).toMatch(/Upgraded to 9\.0\.0/)
