@@ -5,6 +5,7 @@ import { createServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { InstallHost, whyNoInstallHost } from '../support/piko/install-host.ts'
 import { BUNDLE } from '../support/piko/running-program.ts'
+import { eventually } from '../support/runner/eventually.ts'
 import { skipTestsIf } from '../support/runner/skip-tests-if.ts'
 
 /** `piko install` on machines that are not as it expects. */
@@ -15,6 +16,16 @@ async function startHost() {
   const host = await InstallHost.start()
   host.save('piko.cjs', readFileSync(BUNDLE))
   return host
+}
+
+/** Takes one port for TCP and UDP on 127.0.0.53, so that no wildcard address can bind it either. */
+async function takePort(): Promise<number> {
+  const [tcp, udp] = [createServer(), createSocket('udp4')]
+  onTestFinished(() => void [tcp.close(), udp.close()])
+  await once(tcp.listen(0, '127.0.0.53'), 'listening')
+  const { port } = tcp.address()
+  await once(udp.bind(port, '127.0.0.53'), 'listening')
+  return port
 }
 
 test('a reinstall restores a deleted piko command', async () => {
@@ -48,5 +59,6 @@ test('a node is not stopped for an address that it could not bind', async () => 
     expect(result).toEqual({ code: 1, output: expect.stringContaining(reason) })
   }
   expect(host.countRestarts()).toBe(1)
-  await host.must(`${install} --acme.dns.bind-addr 127.0.0.1:${tcpPort}`)
+  // Another address of a taken port is free. Concurrent tests may use that port on 127.0.0.1.
+  await host.must(`${install} --acme.dns.bind-addr 127.53.0.1:${await eventually(takePort)}`)
 })
