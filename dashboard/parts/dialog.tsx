@@ -18,10 +18,16 @@ export function Dialog({ title, onClose, isHidden = false, children }: DialogPro
   const dialog = useRef<HTMLDialogElement>(null)
   const id = useId()
   useEffect(() => (isHidden ? dialog.current?.close() : dialog.current?.showModal()), [isHidden])
+  const close = (): void => {
+    if (dialog.current === null) return
+    // This returns the focus to the opener. Its `close` event only fires in the next frame.
+    dialog.current.close()
+    onClose()
+  }
   return (
-    <dialog ref={dialog} aria-labelledby={id} onClose={() => isHidden || onClose()}>
+    <dialog ref={dialog} aria-labelledby={id} onClose={() => isHidden || close()}>
       <h2 id={id}>{title}</h2>
-      {children(() => dialog.current?.close())}
+      {children(close)}
     </dialog>
   )
 }

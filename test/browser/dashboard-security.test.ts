@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { KeyServer } from '../support/auth/key-server.ts'
 import { makeSigningKey, signToken } from '../support/auth/token-keys.ts'
 import { whyNoChromium } from '../support/pages/browser.ts'
-import { confirm, openDashboard } from '../support/pages/dashboard-page.ts'
+import { openDashboard } from '../support/pages/dashboard-page.ts'
 import { startEnrollingNode } from '../support/piko/enrollment.ts'
 import { startServer } from '../support/piko/piko.ts'
 import { listenOn } from '../support/piko/sdk.ts'
@@ -43,11 +43,34 @@ test("a token is revoked from its tunnel's row or from Security, and restored", 
   await dialog.getByLabel('Subject').fill('user-a')
   expect(await dashboard.findAccessibilityFaults()).toEqual([])
   await revoke('piko token revoke --sub user-a')
-  await page.getByText('sub:user-a').waitFor()
-  await confirm(page, 'Restore')
+  await page.getByRole('listitem').filter({ hasText: 'sub:user-a' }).getByText('Restore').click()
+  await dialog.getByRole('button', { name: 'Restore' }).click()
   await dialog.waitFor({ state: 'detached' })
-  expect((await node.api.get('listRevocations')).revocations).toHaveLength(1)
+  const { revocations } = await node.api.get('listRevocations')
+  expect(revocations).toMatchObject([{ id: 'jti:token-b' }])
   expect(dashboard.faults).toEqual([])
+})
+
+test('a closed dialog leaves the page at once, and does not close the next one', async () => {
+  const { addresses } = await startServer()
+  const { page } = await openDashboard(`http://127.0.0.1:${addresses.admin.port}/ui/#/security`)
+  const opener = page.getByRole('button', { name: 'Revoke a token' })
+  await opener.click()
+  await page.getByRole('dialog').waitFor()
+  // Both clicks happen before the next frame, in which the browser fires the `close` event.
+  const isClosedDialogLeft = await opener.evaluate(async (button) => {
+    const dialog = document.querySelector('dialog')
+    const closed = new Promise((resolve) => dialog.addEventListener('close', resolve))
+    dialog.querySelector('.actions button').click()
+    await Promise.resolve()
+    const { isConnected } = dialog
+    button.click()
+    await closed
+    return isConnected
+  })
+  expect(isClosedDialogLeft).toBe(false)
+  await page.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click()
+  await opener.and(page.locator(':focus')).waitFor()
 })
 
 test('a revocation covers every tenant only by choice, after listing its tunnels', async () => {
