@@ -96,7 +96,7 @@ async function serveSigned(build: string, port: number, signFlags = '') {
 
 /** Boots a device and installs a build, with the old key pinned. */
 async function installAgent(build: string, port: number): Promise<Host> {
-  const host = new Host('pump')
+  const host = await Host.create('pump')
   host.copy(process.execPath, '/usr/bin/node')
   host.copy(ca.cert, '/etc/piko-ca.pem')
   host.copy(join(scratch, 'old.pub'), '/etc/old.pub')

@@ -18,7 +18,7 @@ const program = process.env['PIKO_PROGRAM'] ?? ''
 assert(program !== '', 'PIKO_PROGRAM must name the built program of a release')
 
 test('the release saves logins and installs an agent', async () => {
-  const host = new Host('device')
+  const host = await Host.create('device')
   host.copy(process.execPath, '/usr/bin/node')
   host.copy(program, '/usr/bin/piko')
   onTestFinished(async () => host.powerOff())

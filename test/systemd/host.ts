@@ -47,36 +47,36 @@ afterAll(() => {
   }
 })
 
-const makeRootPath = () => join(mkdtempSync(join(tmpdir(), 'piko-host-')), 'root')
-const COPY_ROOT = ['-a', '--reflink=auto', PIKO_SYSTEMD_ROOT]
-
-/** Copies a machine's files without blocking the servers that concurrent tests run. */
-export async function copyRoot(): Promise<string> {
-  const root = makeRootPath()
-  await promisify(execFile)('cp', [...COPY_ROOT, root])
-  return root
-}
-
 /** A machine with Debian and its systemd, in a container. scripts/test-systemd.sh prepares it. */
 export class Host {
-  readonly root: string
+  readonly root = join(mkdtempSync(join(tmpdir(), 'piko-host-')), 'root')
   private readonly name: string
   private readonly network: string[] = []
   private container: ChildProcess | undefined
   private systemdPid = ''
 
-  /**
-   * Without `number`, the last of its address, the machine is in the network of the test. `root`
-   * comes from `copyRoot`.
-   */
-  constructor(name: string, number?: number, root?: string) {
+  protected constructor(name: string) {
     this.name = name
-    this.root = root ?? makeRootPath()
-    if (root === undefined) execFileSync('cp', [...COPY_ROOT, this.root])
-    this.save('/etc/hostname', `${name}\n`)
+  }
+
+  /** Without `number`, the last of its address, the machine is in the network of the test. */
+  static async create(name: string, number?: number) {
+    const host = new this(name)
+    // A synchronous copy would stall the servers that concurrent tests run.
+    await promisify(execFile)('cp', ['-a', '--reflink=auto', PIKO_SYSTEMD_ROOT, host.root])
+    host.save('/etc/hostname', `${name}\n`)
+    host.addUser()
+    if (number !== undefined) host.attach(number)
+    return host
+  }
+
+  private addUser(): void {
     execFileSync('chroot', [this.root, 'useradd', '--create-home', '--shell=/bin/bash', USER])
     this.save(`/etc/sudoers.d/${USER}`, `${USER} ALL=(ALL) NOPASSWD:ALL\n`)
-    if (number === undefined) return
+  }
+
+  private attach(number: number): void {
+    const { name } = this
     ip(`netns add ${name}`)
     ip(`link add to-${number} master lan up type veth peer eth0 netns ${name}`)
     attached.push({ name, number })

@@ -61,8 +61,11 @@ beforeAll(async () => {
   stopPebble = await startShared(async () => {
     pebble = await Pebble.start({ httpPort: 80, tlsPort: 443 })
   })
-  server = new Host('server')
-  pumps = { 'pump-17': new Host('with-node', 17), 'pump-18': new Host('without-node', 18) }
+  server = await Host.create('server')
+  pumps = {
+    'pump-17': await Host.create('with-node', 17),
+    'pump-18': await Host.create('without-node', 18),
+  }
   server.copy(process.execPath, `${NVM}/node`)
   server.copy(BUNDLE, `${NVM}/piko`)
   server.copy(await release(), '/opt/piko')

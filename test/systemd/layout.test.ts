@@ -23,7 +23,7 @@ const getRunningNode = async () =>
 
 beforeAll(async () => {
   makeNetwork()
-  host = new Host('layout', 60)
+  host = await Host.create('layout', 60)
   host.copy(process.execPath, '/opt/node')
   host.copy(BUNDLE, '/opt/current')
   const { commit } = releases().find(({ version }) => version === '0.6.0')

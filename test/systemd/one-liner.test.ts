@@ -55,11 +55,13 @@ beforeAll(async () => {
   stopPebble = await startShared(async () => {
     pebble = await Pebble.start({ httpPort: 80, tlsPort: 443 })
   })
-  server = new Host('server')
+  server = await Host.create('server')
   server.copy(process.execPath, '/usr/bin/node')
   server.copy(BUNDLE, '/usr/bin/piko')
   server.copy(pebble.directoryCa, '/etc/pebble.pem')
-  devices = Object.fromEntries(NAMES.map((name, i) => [name, new Host(`device-${name}`, 41 + i)]))
+  devices = {}
+  for (const [i, name] of NAMES.entries())
+    devices[name] = await Host.create(`device-${name}`, 41 + i)
   devices.system.installNode('system')
   devices.home.installNode('home')
   const hosts = `127.0.0.1 localhost server ${NAMES.map((name) => `device-${name}`).join(' ')}

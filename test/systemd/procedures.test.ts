@@ -26,7 +26,7 @@ const PIKO = `${HOME}/.nvm/versions/node/${process.version}/bin/piko`
 /** Boots a machine with a version of Piko. `number` is the last part of its address. */
 async function bootMachine(pebble: Pebble, bundle: string, number?: number) {
   const name = `node-${number ?? 1}`
-  const host = new Host(name, number)
+  const host = await Host.create(name, number)
   host.save(`${HOME}/pebble.pem`, readFileSync(pebble.directoryCa, 'utf8'))
   host.copy(bundle, PIKO)
   host.installNode('home')

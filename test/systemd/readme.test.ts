@@ -42,7 +42,7 @@ describe.each(['system', 'home'] as const)('with a %s Node', (location) => {
         'http.createServer((_, response) => response.end("hello")).listen("/tmp/app.sock")'`)
 
   beforeAll(async () => {
-    host = new Host(location)
+    host = await Host.create(location)
     host.installNode(location)
     host.copy(tarball, `${HOME}/piko.tgz`)
     host.save(`${HOME}/pebble.pem`, readFileSync(pebble.directoryCa, 'utf8'))

@@ -63,8 +63,8 @@ async function bootHosts(pebble: Pebble): Promise<void> {
   const latest = bundleCommit(releases().at(-1).commit)
   const previous = bundleCommit('HEAD~')
   makeNetwork()
-  server = new Host('node')
-  hosts = { server, agent: new Host('device', 20) }
+  server = await Host.create('node')
+  hosts = { server, agent: await Host.create('device', 20) }
   // Unlike Node 20, the image's Node re-executes itself to fit a memory limit.
   server.copy(getNodeBinary(IMAGE_BUILDS[process.arch]), '/usr/bin/node')
   hosts.agent.copy(process.execPath, '/usr/bin/node')

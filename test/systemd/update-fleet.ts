@@ -8,7 +8,7 @@ import { relabelBundle } from '../support/piko/releases.ts'
 import { startShared } from '../support/runner/clean-up.ts'
 import { eventually } from '../support/runner/eventually.ts'
 import { Pebble } from '../support/tls/pebble.ts'
-import { copyRoot, Host, makeNetwork, NODE_ADDRESS } from './host.ts'
+import { Host, makeNetwork, NODE_ADDRESS } from './host.ts'
 import { startService } from './traffic.ts'
 
 export const DOMAIN = 'piko.example.com'
@@ -29,6 +29,7 @@ export class Fleet {
   /** The address of the service behind every agent. */
   web: string
   private readonly hosts: Host[] = []
+  private nextNumber = 101
   private readonly version: string
   private stopShared: () => Promise<void>
 
@@ -45,7 +46,7 @@ export class Fleet {
       this.web = await startService('web')
     })
     this.rootPem = pebble.rootPem
-    this.server = new Host('node')
+    this.server = await Host.create('node')
     this.server.copy(pebble.directoryCa, '/etc/pebble.pem')
     if (downloads !== undefined) this.server.copy(downloads, '/srv/downloads')
     const directory = downloads === undefined ? '' : '/srv/downloads'
@@ -85,8 +86,8 @@ export class Fleet {
 
   /** Boots a machine with this build in /opt/piko, and the keys and tokens in root's home. */
   async addDevice(name: string): Promise<Device> {
-    const root = await copyRoot()
-    const device = new Device(name, 100 + this.hosts.length, this.web, root)
+    const device = (await Device.create(name, this.nextNumber++)) as Device
+    device.listener = `http ${name} ${this.web} --join-key-file join-key`
     device.save('/etc/machine-id', `${hash('md5', name)}\n`)
     device.copy(join(this.server.root, 'root', 'public'), '/root')
     await this.boot(device, VERSION)
@@ -113,12 +114,8 @@ export const CONNECT_FLAGS = `--connect.url https://${DOMAIN} --connect.tls.root
 
 /** A machine whose agent is the service piko-agent@app. */
 export class Device extends Host {
-  private readonly listener: string
-
-  constructor(name: string, number: number, web: string, root: string) {
-    super(name, number, root)
-    this.listener = `http ${name} ${web} --join-key-file join-key`
-  }
+  /** The arguments that `install` passes by default. */
+  listener: string
 
   async install(
     flags = '--update-key update.pub',
