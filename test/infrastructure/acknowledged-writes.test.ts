@@ -118,7 +118,7 @@ describe.each(['state_dir', 'PostgreSQL'])('acknowledged writes with %s', (store
       join(makeStateDir(), 'backup'),
     ]
     const database = store === 'PostgreSQL' ? [`--state-url=${(await startPostgres()).url}`] : []
-    const range = '--proxy.tcp-port-range=20000-29999'
+    const range = '--proxy.tcp-port-range=20000-23999'
     const release = makeRelease()
     const sharedFlags = [...database, ...release.flags]
     const node = await startEnrollingNode('n1', [`--state-dir=${folder}`, range, ...sharedFlags])

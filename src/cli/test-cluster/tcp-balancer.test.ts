@@ -3,6 +3,7 @@ import { connect, createServer } from 'node:net'
 import type { AddressInfo, Server, Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { expect, onTestFinished, test } from 'vitest'
+import { reservePort } from '#benchmarks/free-ports.ts'
 import type { HostPort } from '#std/host-port.ts'
 import { TcpBalancer } from './tcp-balancer.ts'
 
@@ -26,12 +27,7 @@ async function listening(server: Server): Promise<HostPort> {
 
 /** A port where nothing listens. */
 async function deadPort(): Promise<HostPort> {
-  const server = createServer().listen(0, HOST)
-  await once(server, 'listening')
-  const { port } = server.address() as AddressInfo
-  server.close()
-  await once(server, 'close')
-  return { host: HOST, port }
+  return { host: HOST, port: await reservePort() }
 }
 
 async function balancing(targets: readonly HostPort[]): Promise<HostPort> {

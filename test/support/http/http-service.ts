@@ -1,6 +1,7 @@
 import { createServer } from 'node:http'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
+import { listenAsService } from './listen-as-service.ts'
 
 /** The handler of a service's requests. A rejection is unhandled and fails the test. */
 export type ServiceListener = (
@@ -33,10 +34,7 @@ export class HttpService {
       void listener(request, response)
     })
     server.maxHeadersCount = 0
-    await new Promise<void>((resolve, reject) => {
-      server.once('error', reject)
-      server.listen(port, '127.0.0.1', resolve)
-    })
+    await listenAsService(server, port)
     return new HttpService(server)
   }
 

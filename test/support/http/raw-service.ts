@@ -1,15 +1,7 @@
-import { randomInt } from 'node:crypto'
-import { once } from 'node:events'
 import { createServer } from 'node:net'
 import type { AddressInfo, Server } from 'node:net'
+import { listenAsService } from './listen-as-service.ts'
 import { Wire } from './wire.ts'
-
-/**
- * Linux assigns port 0 from only 7,000 ports, so a new listener often gets the port of a node that
- * has just stopped. That node's peers in other tests still dial it, and this service would mistake
- * them for its client. It therefore picks a free port below the ephemeral range.
- */
-const PORTS = [20_000, 32_000] as const
 
 /** A service whose connections the test handles itself, each as a Wire. */
 export class RawService {
@@ -37,12 +29,7 @@ export class RawService {
   /** Listens on `port`, or on a free port. */
   static async start(port = 0): Promise<RawService> {
     const server = createServer({ allowHalfOpen: true, noDelay: true })
-    try {
-      await once(server.listen(port || randomInt(...PORTS), '127.0.0.1'), 'listening')
-    } catch (error) {
-      if (port === 0 && error.code === 'EADDRINUSE') return RawService.start()
-      throw error
-    }
+    await listenAsService(server, port)
     return new RawService(server)
   }
 

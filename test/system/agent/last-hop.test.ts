@@ -11,6 +11,7 @@ import {
   HOST_HINT,
   INVALID_HOST_HINT,
 } from '#agent/service/header-rejection-detector.ts'
+import { reservePort } from '#benchmarks/free-ports.ts'
 import { dial, forward } from '#sdk/index.ts'
 import { eventually } from '../../support/runner/eventually.ts'
 import { send } from '../../support/http/http-client.ts'
@@ -238,7 +239,8 @@ const LOOPBACK_IPS = Object.values(networkInterfaces())
   .filter((ip) => ['127.0.0.1', '::1'].includes(ip))
 
 test.each(LOOPBACK_IPS)('localhost reaches a service that listens only on %s', async (ip) => {
-  const server = createServer(echo).listen(0, ip)
+  // With port 0, a concurrent test could have the same port on localhost's other address.
+  const server = createServer(echo).listen(await reservePort(), ip)
   onTestFinished(() => void server.close())
   await once(server, 'listening')
   const { proxy } = await byAgent(String(server.address().port))

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import type { AddressInfo } from 'node:net'
 import { createServer } from 'node:tls'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { listenAsService } from '#test/support/http/listen-as-service.ts'
 import { readCertificate, TestCa } from '#test/support/tls/certificates.ts'
 import { eventually } from '#test/support/runner/eventually.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
@@ -18,7 +19,7 @@ async function start(protocols: string[] | undefined) {
   const server = createServer({ ...certificate, ...(protocols && { ALPNProtocols: protocols }) })
   const dialled = vi.fn()
   server.on('connection', dialled).on('secureConnection', (socket) => socket.on('error', () => {}))
-  await once(server.listen(0, '127.0.0.1'), 'listening')
+  await listenAsService(server)
   const address = { host: '127.0.0.1', port: (server.address() as AddressInfo).port }
   const onHttp1Socket = vi.fn((socket) => socket.destroy())
   const reserve = (request) => new ConnectionLimit().reserve(request)
@@ -57,7 +58,7 @@ test('Http1AlpnProbe: an unreachable service is probed again on the next request
   const { port } = server.address() as AddressInfo
   await once(server.close(), 'close')
   expect(await ask()).toMatchObject({ code: 'ECONNREFUSED' })
-  await once(server.listen(port, '127.0.0.1'), 'listening')
+  await listenAsService(server, port)
   expect(await ask()).toBe(true)
 })
 
