@@ -12,12 +12,7 @@ test('EventLog: a reader resumes after the last event that it received', () => {
   const log = new EventLog('l1', 3)
   const events = ['a', 'b', 'c', 'd'].map((id) => event(id))
   for (const added of events) log.add(added)
-  const [a, b, , d] = events.map((added) => log.getPosition(added)) as [
-    string,
-    string,
-    string,
-    string,
-  ]
+  const [a, b, , d] = events.map((added) => log.getCursor(added))
   expect(idsOf(log.getEventsAfter(b))).toBe('cd')
   expect(idsOf(log.getEventsAfter(d))).toBe('')
   // The first one is forgotten, so that some events may be missing: the reader gets all.
@@ -30,17 +25,17 @@ test('EventLog: a reader that fails over from another node misses no events', ()
   const [old, a, b] = [event('o', 1_000), event('a', 20_000), event('b', 20_001)]
   for (const added of [old, a, b]) first.add(added)
   for (const added of [old, b, a]) second.add(added)
-  expect(idsOf(second.getEventsAfter(first.getPosition(a)))).toBe('b')
-  expect(idsOf(second.getEventsAfter('a'))).toBe('b')
-  expect(idsOf(first.getEventsAfter(first.getPosition(b)))).toBe('')
+  expect(idsOf(second.getEventsAfter(first.getCursor(a)))).toBe('b')
+  expect(idsOf(second.getEventsAfter({ eventId: 'a' }))).toBe('b')
+  expect(idsOf(first.getEventsAfter(first.getCursor(b)))).toBe('')
 })
 
 test('EventLog: resuming from the end of an empty log returns all later events', () => {
   const log = new EventLog('l1')
-  const { latestPosition } = log
+  const { latestCursor } = log
   log.add(event('a'))
-  expect(idsOf(log.getEventsAfter(latestPosition))).toBe('a')
-  expect(idsOf(log.getEventsAfter(log.latestPosition))).toBe('')
+  expect(idsOf(log.getEventsAfter(latestCursor))).toBe('a')
+  expect(idsOf(log.getEventsAfter(log.latestCursor))).toBe('')
 })
 
 test('EventLog: backfilled events from before startup are ordered before newer events', () => {
@@ -54,10 +49,10 @@ test('EventLog: backfilled events from before startup are ordered before newer e
 test('EventLog: a reader resumes in the order in which the node learned of the events', () => {
   const log = new EventLog('l1', 3)
   log.add(event('b', 2))
-  const beforeSync = log.latestPosition
+  const beforeSync = log.latestCursor
   log.addMissed([event('a', 1), event('b', 2)])
   expect([idsOf(log.all()), idsOf(log.getEventsAfter(beforeSync))]).toEqual(['ab', 'a'])
-  const afterSync = log.latestPosition
+  const afterSync = log.latestCursor
   expect(idsOf(log.getEventsAfter(afterSync))).toBe('')
   // The synced event is evicted first, although it was learned later.
   for (const id of 'cd') log.add(event(id, 3))
@@ -88,6 +83,6 @@ test('EventLog: a cursor from one side of a partition gets the events of the oth
   log.addMissed([lost, cursor])
   for (const added of [returned, later]) log.add(added)
   const otherLog = new EventLog('l1')
-  expect(idsOf(log.getEventsAfter(otherLog.getPosition(cursor)))).toBe('curl')
-  expect(idsOf(log.getEventsAfter(otherLog.getPosition(later)))).toBe('')
+  expect(idsOf(log.getEventsAfter(otherLog.getCursor(cursor)))).toBe('curl')
+  expect(idsOf(log.getEventsAfter(otherLog.getCursor(later)))).toBe('')
 })

@@ -1,6 +1,7 @@
 import { BoundedMap } from '#std/bounded-map.ts'
 import type { PikoEvent } from '../../base/events/event.ts'
 import { interleave } from '../../base/events/interleave.ts'
+import type { StreamCursor } from './stream-cursor.ts'
 
 /**
  * The number of events that a node retains. Enough for a restart in which 2,000 tunnels reconnect.
@@ -22,14 +23,9 @@ type EventLogSubscriber = (events: readonly PikoEvent[], isSynced: boolean) => v
 /**
  * A bounded log of the cluster's most recent events. It lists and evicts them oldest first, but
  * streams them in the order in which this node learned of them, so that a late event is not
- * skipped. A reconnecting client resumes from a position (a cursor) that identifies the last event
- * it received.
+ * skipped. A reconnecting client resumes from a cursor.
  */
 export class EventLog {
-  /**
-   * A unique ID for this log, included in every cursor. Needed because each node, and each restart,
-   * may order events differently.
-   */
   private readonly logId: string
   /** The events by ID, oldest first. */
   private readonly events: BoundedMap<string, PikoEvent>
@@ -49,6 +45,10 @@ export class EventLog {
 
   has(id: string): boolean {
     return this.events.has(id)
+  }
+
+  get(id: string): PikoEvent | undefined {
+    return this.events.get(id)
   }
 
   add(event: PikoEvent): void {
@@ -78,26 +78,25 @@ export class EventLog {
     return [...this.events.values()]
   }
 
-  getPosition({ id }: Pick<PikoEvent, 'id'>): string {
-    return `${id}.${this.logId}`
+  getCursor({ id }: Pick<PikoEvent, 'id'>): StreamCursor {
+    return { eventId: id, logId: this.logId }
   }
 
   /** The cursor of the event that was added last. */
-  get latestPosition(): string {
-    return this.getPosition(this.latest)
+  get latestCursor(): StreamCursor {
+    return this.getCursor(this.latest)
   }
 
   /**
    * Returns the events that were added after a cursor, in that order. If the cursor comes from
    * another log or is a bare event ID, a few events may be repeated to avoid gaps. If the cursor's
-   * event is unknown, returns all events.
+   * event is unknown, returns all events since the stream was opened.
    */
-  getEventsAfter(position: string): readonly PikoEvent[] {
-    const [id = '', logId] = position.split('.')
+  getEventsAfter(cursor: StreamCursor): readonly PikoEvent[] {
     const getSequence = (eventId: string): number => this.sequenceById.get(eventId) ?? 0
     const events = this.all().toSorted((a, b) => getSequence(a.id) - getSequence(b.id))
-    if (logId !== this.logId) return omitSeenEvents(events, position)
-    return events.filter((event) => getSequence(event.id) > getSequence(id))
+    if (cursor.logId !== this.logId) return omitSeenEvents(events, cursor)
+    return events.filter((event) => getSequence(event.id) > getSequence(cursor.eventId))
   }
 
   private publish(events: readonly PikoEvent[], isSynced: boolean): void {
@@ -110,17 +109,18 @@ export class EventLog {
 }
 
 /**
- * Omits the events that a client has read from another log, up to `position`. Omits none if that
- * event is not among `events`.
+ * Omits the events that a client has read from another log, up to its cursor. If that event is not
+ * among `events`, omits only those from before the stream was opened.
  */
 export function omitSeenEvents(
   events: readonly PikoEvent[],
-  position: string,
+  { eventId, openedMs = 0 }: StreamCursor,
 ): readonly PikoEvent[] {
-  const [id] = position.split('.')
-  const index = events.findIndex((event) => event.id === id)
-  const seenMs = events[index]?.timeMs ?? 0
-  const sinceMs = Math.min(seenMs - OVERLAP_MS, findPartitionStartMs(events, seenMs))
+  const index = events.findIndex(({ id }) => id === eventId)
+  const seenMs = events[index]?.timeMs
+  if (seenMs === undefined) return events.filter(({ timeMs }) => timeMs >= openedMs)
+  const overlapStartMs = Math.min(seenMs - OVERLAP_MS, findPartitionStartMs(events, seenMs))
+  const sinceMs = Math.max(overlapStartMs, openedMs)
   return events.filter(({ timeMs }, i) => i > index || (i < index && timeMs >= sinceMs))
 }
 

@@ -103,6 +103,40 @@ test.each([
   response.destroy()
 })
 
+test.each([
+  ['knows its cursor', ['before', 'seen', 'missed'], []],
+  ['lacks its cursor', ['before', 'missed'], []],
+  ['is starting', [], ['before', 'seen', 'missed']],
+])(
+  'EventView: a stream gets no event from before its start on a node that %s',
+  async (_, loggedIds, syncedIds) => {
+    const openedMs = Date.now()
+    const event = (id) => {
+      const timeMs = openedMs + (id === 'before' ? -1_000 : 5_000)
+      return { id, subject: id, type: 'node.left', timeMs }
+    }
+    const read = async (log, after, change) => {
+      const [response, client] = await connection()
+      await new EventView(log).follow({}, { after, last: 0 }, new EventStream(response, after))
+      change()
+      log.add(event('last'))
+      let text = ''
+      client.setEncoding('utf8').on('data', (chunk) => (text += chunk))
+      while (!text.includes('"last"')) await once(client, 'data')
+      response.destroy()
+      return text
+    }
+    const [first, second] = [new EventLog('l1'), new EventLog('l2')]
+    first.add(event('before'))
+    const [, cursor] = /^id: (seen.*)$/m.exec(
+      await read(first, undefined, () => first.add(event('seen'))),
+    )
+    for (const id of loggedIds) second.add(event(id))
+    const text = await read(second, cursor, () => second.addMissed(syncedIds.map(event)))
+    expect(text.match(/(?<="subject":")\w+/g)).toEqual(['missed', 'last'])
+  },
+)
+
 test('EventView: an open stream gets a sync that exceeds its buffer', async () => {
   const log = new EventLog('l1')
   const [response, client] = await connection()
