@@ -8,7 +8,7 @@
 export interface StreamCursor {
   /** The last event that the client received. */
   readonly eventId: string
-  /** Identifies the log that sent it, because each node and each restart orders events differently. */
+  /** The log that sent it. Each node, and each restart, may order events differently. */
   readonly logId?: string | undefined
   /**
    * Older events are not replayed. The client never received them, so it would take one for news,
