@@ -1,8 +1,10 @@
 import { getDeclaredLength } from '#core/http1/body/body-framing.ts'
 import { AGENT_MEMORY_ERROR } from '#core/protocol/error-strings.ts'
+import { INITIAL_WINDOW_BYTES } from '#core/yamux/frame.ts'
 import type { Stream } from '#core/yamux/stream.ts'
 import type { Logger } from '#io/log/logger.ts'
-import { isSmallBody } from '#io/mux/buffer-budget.ts'
+import type { AwaitedService } from '#io/memory/response-memory.ts'
+import { isSmallBody, SMALL_BODY_BYTES } from '#io/mux/buffer-budget.ts'
 import { CLIENT_BUDGET } from '#io/mux/client-budget.ts'
 import { ERROR_REPLIES, type LocalReply } from '#io/net/http/local-reply.ts'
 import { RepeatFilter } from '#std/repeat-filter.ts'
@@ -40,6 +42,19 @@ export function admitRequest(stream: Stream, request: ServiceRequest): boolean {
   return CLIENT_BUDGET.admitBody(stream.client, byteCount, isUpgrade ? 0 : byteCount)
 }
 
+/** Queues a request. Returns a function that cancels it, or undefined if the queue is full. */
+export function waitForMemory(
+  service: AwaitedService,
+  request: ServiceRequest,
+  start: () => void,
+): (() => void) | undefined {
+  // A body of unknown length is usually small.
+  const byteCount = getDeclaredLength(request.framing) ?? SMALL_BODY_BYTES
+  const bodyBytes = Math.min(byteCount, INITIAL_WINDOW_BYTES)
+  const client = getClientKey(request)
+  return CLIENT_BUDGET.responses.enqueue({ service, client, bodyBytes, start })
+}
+
 /** `byteCount` is the response's declared length, or Infinity after an upgrade. */
 export function admitResponse(
   stream: Stream,
@@ -57,7 +72,7 @@ function setClient(stream: Stream, request: ServiceRequest): void {
   stream.client ||= getClientKey(request)
 }
 
-export function getClientKey(request: ServiceRequest): string {
+function getClientKey(request: ServiceRequest): string {
   const { address, forwardedFor } = getSender(request)
   return forwardedFor || address
 }

@@ -30,7 +30,7 @@ const FILL_BYTES_PER_MS_MAX = 2 * KIB * KIB
 
 /** The pause after a full GC, as a multiple of its duration. It is short before a reset. */
 const RECLAIM_PAUSE_FACTOR = { usual: 4, urgent: 1 } as const
-/** A process that refuses work collects this often, even if it has seen no sign of garbage. */
+/** A process that refuses or delays work collects this often, even without a sign of garbage. */
 const RECLAIM_INTERVAL_MS = 5_000
 
 export interface MemorySample {
@@ -124,6 +124,11 @@ export class ProcessMemory {
     this.sampleExpiresAtMs = 0
   }
 
+  /** Takes a new sample, and makes sure that garbage is not what keeps the work waiting. */
+  sampleForWaitingWork(): void {
+    if (this.runtime !== undefined) this.takeSample(this.runtime, true)
+  }
+
   hasReached(mark: keyof typeof USAGE_MARKS): boolean {
     return this.chargedBytes >= this.ampleBytesMax && this.usage >= USAGE_MARKS[mark]
   }
@@ -179,10 +184,10 @@ export class ProcessMemory {
     return byteCount < this.limitBytes * RESERVED_FRACTION
   }
 
-  private takeSample(runtime: MemoryRuntime): void {
+  private takeSample(runtime: MemoryRuntime, hasWaitingWork = false): void {
     this.record(runtime.measure())
     const startedAtMs = performance.now()
-    if (!this.shouldReclaim(startedAtMs)) return
+    if (!this.shouldReclaim(startedAtMs, hasWaitingWork)) return
     if (runtime.reclaim()) this.peak = { privateBytes: 0, chargedBytes: 0 }
     const atMs = performance.now()
     this.lastGc = { atMs, durationMs: atMs - startedAtMs, ownBytes: Infinity, chargedBytes: 0 }
@@ -218,13 +223,15 @@ export class ProcessMemory {
    * Only a full GC frees a buffer that waited for a slow reader, and V8 lets those pile up. One is
    * due when the possible garbage is half of the room that remains before refusals.
    */
-  private shouldReclaim(nowMs: number): boolean {
+  private shouldReclaim(nowMs: number, hasWaitingWork: boolean): boolean {
     const { sample, lastGc, chargedBytes, limitBytes, garbageBytes } = this
     const usage = Math.max((this.unchargedBytes + chargedBytes) / limitBytes, sample.heapUsage)
     const elapsedMs = nowMs - lastGc.atMs
     const pauseFactor = RECLAIM_PAUSE_FACTOR[usage >= USAGE_MARKS.reset ? 'urgent' : 'usual']
-    if (usage < USAGE_MARKS.slowDown || elapsedMs < lastGc.durationMs * pauseFactor) return false
-    if (usage >= USAGE_MARKS.refuse && elapsedMs >= RECLAIM_INTERVAL_MS) return true
+    if (elapsedMs < lastGc.durationMs * pauseFactor) return false
+    const isShort = hasWaitingWork || usage >= USAGE_MARKS.refuse
+    if (isShort && elapsedMs >= RECLAIM_INTERVAL_MS) return true
+    if (usage < USAGE_MARKS.slowDown) return false
     return (
       garbageBytes / limitBytes >= Math.max(RESERVED_FRACTION, (USAGE_MARKS.refuse - usage) / 2)
     )

@@ -31,10 +31,14 @@ function createAgent({ canSetBuffers }) {
     }
     return releases
   }
-  const enqueue = (client, onStart) =>
-    responses.enqueue(client, () => {
-      responses.reserve({ isTls: false, awaitedCount: 0 }, false)
-      onStart()
+  const busyService = { isTls: false, awaitedCount: 100 }
+  /** `onStart` gets the function that releases the request's reservation. */
+  const enqueue = (client, onStart, { service = busyService, bodyBytes = 0 } = {}) =>
+    responses.enqueue({
+      service,
+      client,
+      bodyBytes,
+      start: () => onStart(responses.reserve(service, false)),
     })
   return { state, memory, responses, sockets, fill, enqueue }
 }
@@ -105,6 +109,70 @@ describe('ResponseMemory', () => {
     releases[0]()
     vi.advanceTimersByTime(SAMPLE_INTERVAL_MS.min)
     expect(started).toEqual(['a1', 'b1', 'a2', 'a3'])
+  })
+
+  test("a service's waiting requests move up as its own are answered, beside long polls", () => {
+    const { fill, enqueue } = createAgent({ canSetBuffers: false })
+    fill()
+    const poll = vi.fn()
+    enqueue('a', poll)
+    const service = { isTls: false, awaitedCount: 0 }
+    const releases = []
+    for (let i = 0; i < 12; i++) enqueue('a', (release) => releases.push(release), { service })
+    for (let round = 0; round < 3; round++) {
+      vi.advanceTimersByTime(SAMPLE_INTERVAL_MS.min)
+      expect(releases).toHaveLength(4)
+      for (const release of releases.splice(0)) release()
+    }
+    expect(poll).not.toHaveBeenCalled()
+  })
+
+  test('services take turns for the room that becomes free', () => {
+    const { fill, enqueue } = createAgent({ canSetBuffers: false })
+    const releases = fill()
+    const services = { a: { awaitedCount: 9 }, b: { awaitedCount: 9 } }
+    let started = ''
+    for (const name of 'aaaabb') enqueue('c', () => (started += name), { service: services[name] })
+    for (const release of releases.splice(0, 5)) {
+      release()
+      vi.advanceTimersByTime(SAMPLE_INTERVAL_MS.min)
+    }
+    expect(started).toBe('ababa')
+  })
+
+  test('waiting bodies take an eighth of the memory, and each service keeps a reserve', () => {
+    const { fill, enqueue } = createAgent({ canSetBuffers: false })
+    const releases = fill()
+    const post = (service?) => enqueue('a', () => {}, { service, bodyBytes: MIB / 16 })
+    const postAll = (service?) => Array.from({ length: 600 }, () => post(service)).filter(Boolean)
+    const cancels = postAll()
+    expect(cancels).toHaveLength(512)
+    expect(enqueue('a', () => {})).toBeDefined()
+    cancels.at(-1)()
+    releases[0]()
+    vi.advanceTimersByTime(SAMPLE_INTERVAL_MS.min)
+    expect(postAll()).toHaveLength(2)
+    expect(postAll({ isTls: false, awaitedCount: 4 })).toHaveLength(64)
+  })
+
+  test('an enlarged socket is surplus if it is seldom reused, or while requests wait', () => {
+    const { responses, sockets, fill, enqueue } = createAgent({ canSetBuffers: true })
+    for (const release of fill()) release()
+    expect(responses.isSurplus(60_000)).toBe(false)
+    responses.tryEnlarge(sockets.at(-1))
+    expect([responses.isSurplus(4_999), responses.isSurplus(5_000)]).toEqual([false, true])
+    enqueue('a', () => {})
+    expect(responses.isSurplus(0)).toBe(true)
+  })
+
+  test('garbage below every mark does not keep a request waiting', () => {
+    const { state, memory, fill, enqueue } = createAgent({ canSetBuffers: false })
+    memory.runtime.reclaim = () => (state.usedMib = 90) > 0
+    const start = vi.fn()
+    fill()
+    enqueue('a', start)
+    vi.advanceTimersByTime(SAMPLE_INTERVAL_MS.min)
+    expect(start).toHaveBeenCalled()
   })
 
   test('a request keeps waiting while the answered responses fill the memory', () => {

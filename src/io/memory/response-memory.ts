@@ -1,11 +1,11 @@
 import type { Socket } from 'node:net'
-import { FairQueue } from '#std/fair-queue.ts'
 import {
   type ProcessMemory,
   RESERVED_FRACTION,
   SAMPLE_INTERVAL_MS,
   USAGE_MARKS,
 } from './process-memory.ts'
+import { RequestQueue, type WaitingRequest } from './request-queue.ts'
 
 /**
  * What a response takes before the agent can refuse it: its receive buffer, and one read. Node
@@ -18,6 +18,12 @@ const ORDINARY_FRACTION = 1 / 8
 
 /** This many requests to each service may pass the queue, so that long polls block no other. */
 const PRIORITY_REQUESTS_MAX = 4
+
+/** The bodies of waiting requests may fill this much memory, on top of the reservations. */
+const WAITING_BODIES_FRACTION = 1 / 8
+
+/** Reconnecting costs little if a connection takes this long for one request. */
+const SLOW_REUSE_MS = 5_000
 
 export interface AwaitedService {
   readonly isTls: boolean
@@ -32,11 +38,12 @@ export interface AwaitedService {
  * Each unanswered request therefore reserves what its response can take, and further requests wait.
  * To let many long polls fit, only the first sockets get an ordinary receive buffer. The others
  * connect with a small one, which is enlarged once a response needs it and the memory covers it.
+ * A buffer cannot shrink again, so an enlarged socket is closed rather than kept for the next poll.
  */
 export class ResponseMemory {
   private readonly memory: ProcessMemory
   /** Each entry belongs to an admitted request, so the memory limit bounds this queue. */
-  private readonly queue = new FairQueue<() => void>()
+  private readonly queue = new RequestQueue<AwaitedService>()
   private queueTimer: NodeJS.Timeout | undefined
   private reservedBytes = 0
   private ordinarySocketCount = 0
@@ -49,14 +56,22 @@ export class ResponseMemory {
   mayStart(service: AwaitedService): boolean {
     if (this.fitsReserve) return true
     if (service.awaitedCount < PRIORITY_REQUESTS_MAX) return !this.memory.hasReached('reset')
-    return this.queue.size === 0 && this.staysBelow('refuse')
+    return this.queue.isEmpty && this.staysBelow('refuse')
   }
 
-  /** Calls `start` once there is room. Clients take turns. Returns a function that cancels this. */
-  enqueue(client: string, start: () => void): () => void {
-    const ticket = this.queue.add(client, start)
+  /**
+   * Starts the request once there is room, and returns a function that cancels it until then.
+   * Returns undefined if there is no room for its body either.
+   */
+  enqueue(request: WaitingRequest<AwaitedService>): (() => void) | undefined {
+    const { queue } = this
+    const { limitBytes } = this.memory
+    const isFull =
+      queue.bodyBytes + request.bodyBytes > limitBytes * WAITING_BODIES_FRACTION &&
+      queue.getBodyBytes(request.service) >= limitBytes * RESERVED_FRACTION
+    if (isFull && request.bodyBytes > 0) return undefined
     this.queueTimer ??= setTimeout(this.serveQueue, SAMPLE_INTERVAL_MS.min)
-    return () => this.queue.remove(ticket)
+    return queue.add(request)
   }
 
   /** Reserves room for a response. Returns a function that releases it. Call that only once. */
@@ -98,6 +113,17 @@ export class ResponseMemory {
     return true
   }
 
+  /**
+   * Whether to close an idle socket with an ordinary buffer, whose next request would reserve too
+   * much. `cycleMs` is the time since it was last released or dialled.
+   */
+  isSurplus(cycleMs: number): boolean {
+    const { sockets, limitBytes } = this.memory
+    const otherBytes = (this.ordinarySocketCount - 1) * RESPONSE_BYTES.ordinary
+    if (sockets === undefined || otherBytes < limitBytes * ORDINARY_FRACTION) return false
+    return cycleMs >= SLOW_REUSE_MS || !this.queue.isEmpty
+  }
+
   private countAsOrdinary(socket: Socket): void {
     this.ordinarySocketCount += 1
     socket.once('close', () => (this.ordinarySocketCount -= 1))
@@ -116,9 +142,12 @@ export class ResponseMemory {
 
   /** Runs on a timer, because only a new sample shows what the answered requests have taken. */
   private readonly serveQueue = (): void => {
-    this.memory.expireSample()
-    while (this.queue.size > 0 && this.staysBelow(this.fitsReserve ? 'reset' : 'refuse'))
-      this.queue.next()?.()
-    this.queueTimer = this.queue.size > 0 ? this.queueTimer?.refresh() : undefined
+    this.memory.sampleForWaitingWork()
+    this.queue.serve(({ awaitedCount }) =>
+      awaitedCount < PRIORITY_REQUESTS_MAX
+        ? !this.memory.hasReached('reset')
+        : this.staysBelow(this.fitsReserve ? 'reset' : 'refuse'),
+    )
+    this.queueTimer = this.queue.isEmpty ? undefined : this.queueTimer?.refresh()
   }
 }

@@ -80,6 +80,7 @@ export class PooledSocket implements Flushable {
    * safe to retry needs one that is `checked` before the first write.
    */
   reuse: 'any' | 'checked' | 'none' = 'none'
+  /** When the socket was last released, or else dialled. */
   idleSinceMs = 0
   /** The socket is not reused after this time. */
   retireAtMs = Number.POSITIVE_INFINITY

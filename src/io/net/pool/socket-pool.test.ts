@@ -2,6 +2,8 @@ import { once } from 'node:events'
 import { createServer } from 'node:net'
 import type { AddressInfo, Server, Socket } from 'node:net'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { ProcessMemory } from '../../memory/process-memory.ts'
+import { ResponseMemory } from '../../memory/response-memory.ts'
 import { SocketPool } from './socket-pool.ts'
 import type { PooledSocket, PooledSocketHandler } from './pooled-socket.ts'
 import type { SocketPoolOptions } from './socket-pool.ts'
@@ -131,6 +133,21 @@ test('SocketPool: closes idle sockets above the limit', async () => {
   from.release(first)
   from.release(second)
   expect([socketOf(first).destroyed, socketOf(second).destroyed]).toEqual([false, true])
+})
+
+test('SocketPool: does not keep a socket with a surplus receive buffer for the next long poll', async () => {
+  const memory = new ProcessMemory(2 * 1024 * 1024)
+  memory.sockets = { limitBoth() {}, openWithSmallBuffer() {}, enlarge() {} }
+  const responses = new ResponseMemory(memory)
+  const from = pool({ budget: { memory, responses }, idleSocketsMax: 9 })
+  const [quick, slow, small] = [await dialled(from), await dialled(from), await dialled(from)]
+  responses.prepareSocket(socketOf(slow), 4, false)
+  small.link.hasSmallBuffer = true
+  const nowMs = vi.spyOn(performance, 'now').mockReturnValue(quick.idleSinceMs + 10)
+  from.release(quick)
+  nowMs.mockReturnValue(small.idleSinceMs + 30_000)
+  for (const pooled of [slow, small]) from.release(pooled)
+  expect([quick, slow, small].map(({ isUsable }) => isUsable)).toEqual([true, false, true])
 })
 
 test('SocketPool: a socket pinned to a client connection serves no other client', async () => {

@@ -46,7 +46,10 @@ export interface SocketPoolOptions {
     readonly shouldEconomize: boolean
     readonly memory: Pick<ProcessMemory, 'sockets'>
     /** Chooses the size of each socket's receive buffer. */
-    readonly responses: Pick<ResponseMemory, 'needsSmallBuffer' | 'prepareSocket' | 'tryEnlarge'>
+    readonly responses: Pick<
+      ResponseMemory,
+      'needsSmallBuffer' | 'prepareSocket' | 'tryEnlarge' | 'isSurplus'
+    >
   }
   /**
    * The cached result of probing the service for HTTP/1.1 support. While the cache says that
@@ -311,6 +314,7 @@ export class SocketPool {
     const responses = onread && budget?.responses
     const isSmall = responses?.needsSmallBuffer === true
     pooledSocket.link.hasSmallBuffer = isSmall
+    pooledSocket.idleSinceMs = performance.now()
     const options: SocketOptions = {
       allowHalfOpen: true,
       noDelay: true,
@@ -406,19 +410,8 @@ export class SocketPool {
 
   /** Returns a socket to the pool after a complete exchange. */
   release(pooledSocket: PooledSocket): void {
-    // NTLM and Negotiate authenticate the connection, and closing it would lose the login. A pinned
-    // socket therefore has no maximum age.
-    const isUnpinned = pooledSocket.pinnedConnectionId === undefined
-    const isExpired = isUnpinned && pooledSocket.retireAtMs <= performance.now()
-    const { reuse, idleSocketsMax } = this.options
-    const isPoolFull = isUnpinned && (reuse === 'none' || this.idleSockets.length >= idleSocketsMax)
-    if (
-      this.isClosed ||
-      isPoolFull ||
-      isExpired ||
-      pooledSocket.isUnreusable ||
-      !pooledSocket.isUsable
-    ) {
+    const nowMs = performance.now()
+    if (!this.shouldKeep(pooledSocket, nowMs)) {
       pooledSocket.destroy()
       return
     }
@@ -430,11 +423,22 @@ export class SocketPool {
     }
     pooledSocket.user = undefined
     pooledSocket.isReused = true
-    pooledSocket.idleSinceMs = performance.now()
+    pooledSocket.idleSinceMs = nowMs
     if (pooledSocket.pinnedConnectionId === undefined) this.idleSockets.push(pooledSocket)
     else this.keepPinned(pooledSocket.pinnedConnectionId, pooledSocket)
     this.sweepTimer ??= setInterval(() => this.sweep(), SWEEP_INTERVAL_MS).unref()
     this.limit.wake()
+  }
+
+  private shouldKeep(pooledSocket: PooledSocket, nowMs: number): boolean {
+    const { link, retireAtMs, idleSinceMs } = pooledSocket
+    const { reuse, idleSocketsMax, budget } = this.options
+    if (this.isClosed || pooledSocket.isUnreusable || !pooledSocket.isUsable) return false
+    // NTLM and Negotiate authenticate the connection, and closing it would lose the login.
+    if (pooledSocket.pinnedConnectionId !== undefined) return true
+    if (reuse === 'none' || this.idleSockets.length >= idleSocketsMax) return false
+    if (retireAtMs <= nowMs) return false
+    return link.hasSmallBuffer || budget?.responses.isSurplus(nowMs - idleSinceMs) !== true
   }
 
   /** Closes the unpinned connection that has been idle longest. Returns false if there is none. */
