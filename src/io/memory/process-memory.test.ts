@@ -95,6 +95,16 @@ test('ProcessMemory: collects garbage before it refuses, and pauses between coll
   ])
 })
 
+test('ProcessMemory: collects garbage before reservations would make requests wait', () => {
+  const { memory, reclaim, setUsage } = createMeasuredMemory()
+  setUsage(0.4)
+  setUsage(0.45)
+  expect(reclaim).not.toHaveBeenCalled()
+  memory.reservedBytes = 0.3 * LIMIT_BYTES
+  setUsage(0.45)
+  expect(reclaim).toHaveBeenCalledOnce()
+})
+
 test('BufferBudget: resets as many stalled streams as their sockets require, with no new charge', () => {
   const { memory, sample, setUsage } = createMeasuredMemory()
   const budget = new BufferBudget(undefined, memory)

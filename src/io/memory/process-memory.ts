@@ -57,6 +57,8 @@ export class ProcessMemory {
   runtime: MemoryRuntime | undefined
   /** Unset in the SDK, and where libc is unavailable. */
   sockets: SocketBuffers | undefined
+  /** The room that an agent keeps for awaited responses. It is not part of the usage. */
+  reservedBytes = 0
   private readonly counts = { connection: 0, tls: 0, tunnel: 0, stream: 0 }
   /** The counts when there last was room for more. */
   private readonly fittingCounts = { connection: 0, stream: 0 }
@@ -124,11 +126,6 @@ export class ProcessMemory {
     this.sampleExpiresAtMs = 0
   }
 
-  /** Takes a new sample, and makes sure that garbage is not what keeps the work waiting. */
-  sampleForWaitingWork(): void {
-    if (this.runtime !== undefined) this.takeSample(this.runtime, true)
-  }
-
   hasReached(mark: keyof typeof USAGE_MARKS): boolean {
     return this.chargedBytes >= this.ampleBytesMax && this.usage >= USAGE_MARKS[mark]
   }
@@ -184,10 +181,10 @@ export class ProcessMemory {
     return byteCount < this.limitBytes * RESERVED_FRACTION
   }
 
-  private takeSample(runtime: MemoryRuntime, hasWaitingWork = false): void {
+  private takeSample(runtime: MemoryRuntime): void {
     this.record(runtime.measure())
     const startedAtMs = performance.now()
-    if (!this.shouldReclaim(startedAtMs, hasWaitingWork)) return
+    if (!this.shouldReclaim(startedAtMs)) return
     if (runtime.reclaim()) this.peak = { privateBytes: 0, chargedBytes: 0 }
     const atMs = performance.now()
     this.lastGc = { atMs, durationMs: atMs - startedAtMs, ownBytes: Infinity, chargedBytes: 0 }
@@ -221,20 +218,19 @@ export class ProcessMemory {
 
   /**
    * Only a full GC frees a buffer that waited for a slow reader, and V8 lets those pile up. One is
-   * due when the possible garbage is half of the room that remains before refusals.
+   * due when the possible garbage is half of the room that remains before work waits or is refused.
    */
-  private shouldReclaim(nowMs: number, hasWaitingWork: boolean): boolean {
+  private shouldReclaim(nowMs: number): boolean {
     const { sample, lastGc, chargedBytes, limitBytes, garbageBytes } = this
     const usage = Math.max((this.unchargedBytes + chargedBytes) / limitBytes, sample.heapUsage)
     const elapsedMs = nowMs - lastGc.atMs
     const pauseFactor = RECLAIM_PAUSE_FACTOR[usage >= USAGE_MARKS.reset ? 'urgent' : 'usual']
-    if (elapsedMs < lastGc.durationMs * pauseFactor) return false
-    const isShort = hasWaitingWork || usage >= USAGE_MARKS.refuse
-    if (isShort && elapsedMs >= RECLAIM_INTERVAL_MS) return true
-    if (usage < USAGE_MARKS.slowDown) return false
-    return (
-      garbageBytes / limitBytes >= Math.max(RESERVED_FRACTION, (USAGE_MARKS.refuse - usage) / 2)
-    )
+    const committed = usage + this.reservedBytes / limitBytes
+    if (committed < USAGE_MARKS.slowDown || elapsedMs < lastGc.durationMs * pauseFactor)
+      return false
+    const room = USAGE_MARKS.refuse - committed
+    if (room <= 0 && elapsedMs >= RECLAIM_INTERVAL_MS) return true
+    return garbageBytes / limitBytes >= Math.max(RESERVED_FRACTION, room / 2)
   }
 }
 

@@ -45,7 +45,6 @@ export class ResponseMemory {
   /** Each entry belongs to an admitted request, so the memory limit bounds this queue. */
   private readonly queue = new RequestQueue<AwaitedService>()
   private queueTimer: NodeJS.Timeout | undefined
-  private reservedBytes = 0
   private ordinarySocketCount = 0
 
   constructor(memory: ProcessMemory) {
@@ -80,18 +79,18 @@ export class ResponseMemory {
     const smallBytes = service.isTls ? smallWithTls : small
     const byteCount = hasSmallBuffer ? smallBytes : ordinary
     service.awaitedCount += 1
-    this.reservedBytes += byteCount
+    this.memory.reservedBytes += byteCount
     return () => {
       service.awaitedCount -= 1
-      this.reservedBytes -= byteCount
+      this.memory.reservedBytes -= byteCount
     }
   }
 
   /** Whether the next socket must get a small receive buffer. */
   get needsSmallBuffer(): boolean {
-    const { sockets, limitBytes } = this.memory
+    const { sockets, limitBytes, reservedBytes } = this.memory
     // Sockets are counted only from the next tick, but their requests' reservations at once.
-    const bytes = Math.max(this.ordinarySocketCount * RESPONSE_BYTES.ordinary, this.reservedBytes)
+    const bytes = Math.max(this.ordinarySocketCount * RESPONSE_BYTES.ordinary, reservedBytes)
     return sockets !== undefined && bytes >= limitBytes * ORDINARY_FRACTION
   }
 
@@ -108,8 +107,8 @@ export class ResponseMemory {
     this.countAsOrdinary(socket)
     // The reservation lasts until a sample shows what the larger buffer holds.
     const { ordinary } = RESPONSE_BYTES
-    this.reservedBytes += ordinary
-    setTimeout(() => (this.reservedBytes -= ordinary), SAMPLE_INTERVAL_MS.max).unref()
+    this.memory.reservedBytes += ordinary
+    setTimeout(() => (this.memory.reservedBytes -= ordinary), SAMPLE_INTERVAL_MS.max).unref()
     return true
   }
 
@@ -131,18 +130,18 @@ export class ResponseMemory {
 
   /** A few requests may start, whatever has filled the memory. */
   private get fitsReserve(): boolean {
-    return this.reservedBytes < this.memory.limitBytes * RESERVED_FRACTION
+    return this.memory.reservedBytes < this.memory.limitBytes * RESERVED_FRACTION
   }
 
   /** Whether the memory would stay below a mark if all awaited responses arrived now. */
   private staysBelow(mark: keyof typeof USAGE_MARKS): boolean {
-    const { usage, limitBytes } = this.memory
-    return usage + this.reservedBytes / limitBytes < USAGE_MARKS[mark]
+    const { usage, limitBytes, reservedBytes } = this.memory
+    return usage + reservedBytes / limitBytes < USAGE_MARKS[mark]
   }
 
   /** Runs on a timer, because only a new sample shows what the answered requests have taken. */
   private readonly serveQueue = (): void => {
-    this.memory.sampleForWaitingWork()
+    this.memory.expireSample()
     this.queue.serve(({ awaitedCount }) =>
       awaitedCount < PRIORITY_REQUESTS_MAX
         ? !this.memory.hasReached('reset')
