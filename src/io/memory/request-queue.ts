@@ -1,36 +1,42 @@
 import { FairQueue } from '#std/fair-queue.ts'
 
+export interface AwaitedService {
+  readonly isTls: boolean
+  /** The number of its requests that hold a reservation. */
+  awaitedCount: number
+}
+
 /** A request that waits for memory before it is sent to its service. */
-export interface WaitingRequest<Service> {
-  readonly service: Service
+export interface WaitingRequest {
+  readonly service: AwaitedService
   readonly client: string
   /** How much of its body can arrive while it waits. */
   readonly bodyBytes: number
   readonly start: () => void
 }
 
-interface ServiceQueue<Service> {
-  readonly requests: FairQueue<WaitingRequest<Service>>
+interface ServiceQueue {
+  readonly requests: FairQueue<WaitingRequest>
   bodyBytes: number
 }
 
 /** The requests that wait for memory. Services take turns, and so do each service's clients. */
-export class RequestQueue<Service> {
+export class RequestQueue {
   /** The total of the waiting requests' bodies. */
   bodyBytes = 0
   /** The services that have waiting requests, in the order of their turns. */
-  private readonly queues = new Map<Service, ServiceQueue<Service>>()
+  private readonly queues = new Map<AwaitedService, ServiceQueue>()
 
   get isEmpty(): boolean {
     return this.queues.size === 0
   }
 
-  getBodyBytes(service: Service): number {
+  getBodyBytes(service: AwaitedService): number {
     return this.queues.get(service)?.bodyBytes ?? 0
   }
 
   /** Returns a function that cancels the request. Call that at most once, and before it starts. */
-  add(request: WaitingRequest<Service>): () => void {
+  add(request: WaitingRequest): () => void {
     const { service, client, bodyBytes } = request
     const queue = this.queues.get(service) ?? { requests: new FairQueue(), bodyBytes: 0 }
     this.queues.set(service, queue)
@@ -44,19 +50,19 @@ export class RequestQueue<Service> {
   }
 
   /** Starts requests until `mayStart` is false for every service that still has some. */
-  serve(mayStart: (service: Service) => boolean): void {
+  serve(mayStart: (service: AwaitedService) => boolean): void {
     for (const [service, queue] of this.queues) {
       if (!mayStart(service)) continue
       // This moves the service to the end, where the loop visits it again.
       this.queues.delete(service)
       this.queues.set(service, queue)
-      const request = queue.requests.next() as WaitingRequest<Service>
+      const request = queue.requests.next() as WaitingRequest
       this.onRemoved(queue, request)
       request.start()
     }
   }
 
-  private onRemoved(queue: ServiceQueue<Service>, request: WaitingRequest<Service>): void {
+  private onRemoved(queue: ServiceQueue, request: WaitingRequest): void {
     queue.bodyBytes -= request.bodyBytes
     this.bodyBytes -= request.bodyBytes
     if (queue.requests.size === 0) this.queues.delete(request.service)

@@ -5,7 +5,7 @@ import {
   SAMPLE_INTERVAL_MS,
   USAGE_MARKS,
 } from './process-memory.ts'
-import { RequestQueue, type WaitingRequest } from './request-queue.ts'
+import { type AwaitedService, RequestQueue, type WaitingRequest } from './request-queue.ts'
 
 /**
  * What a response takes before the agent can refuse it: its receive buffer, and one read. Node
@@ -22,14 +22,8 @@ const PRIORITY_REQUESTS_MAX = 4
 /** The bodies of waiting requests may fill this much memory, on top of the reservations. */
 const WAITING_BODIES_FRACTION = 1 / 8
 
-/** Reconnecting costs little if a connection takes this long for one request. */
+/** Reconnecting costs little if a connection completes only one request in this time. */
 const SLOW_REUSE_MS = 5_000
-
-export interface AwaitedService {
-  readonly isTls: boolean
-  /** The number of its requests that hold a reservation. */
-  awaitedCount: number
-}
 
 /**
  * Keeps room for the responses that an agent awaits over HTTP/1.1. A service may answer all its
@@ -43,7 +37,7 @@ export interface AwaitedService {
 export class ResponseMemory {
   private readonly memory: ProcessMemory
   /** Each entry belongs to an admitted request, so the memory limit bounds this queue. */
-  private readonly queue = new RequestQueue<AwaitedService>()
+  private readonly queue = new RequestQueue()
   private queueTimer: NodeJS.Timeout | undefined
   private ordinarySocketCount = 0
 
@@ -54,15 +48,14 @@ export class ResponseMemory {
   /** Whether a request may be sent now. If not, it must wait in `enqueue`. */
   mayStart(service: AwaitedService): boolean {
     if (this.fitsReserve) return true
-    if (service.awaitedCount < PRIORITY_REQUESTS_MAX) return !this.memory.hasReached('reset')
-    return this.queue.isEmpty && this.staysBelow('refuse')
+    return (hasPriority(service) || this.queue.isEmpty) && this.hasRoom(service)
   }
 
   /**
    * Starts the request once there is room, and returns a function that cancels it until then.
    * Returns undefined if there is no room for its body either.
    */
-  enqueue(request: WaitingRequest<AwaitedService>): (() => void) | undefined {
+  enqueue(request: WaitingRequest): (() => void) | undefined {
     const { queue } = this
     const { limitBytes } = this.memory
     const isFull =
@@ -114,13 +107,13 @@ export class ResponseMemory {
 
   /**
    * Whether to close an idle socket with an ordinary buffer, whose next request would reserve too
-   * much. `cycleMs` is the time since it was last released or dialled.
+   * much. `reuseIntervalMs` is the time since it was last released or dialled.
    */
-  isSurplus(cycleMs: number): boolean {
+  isSurplus(reuseIntervalMs: number): boolean {
     const { sockets, limitBytes } = this.memory
     const otherBytes = (this.ordinarySocketCount - 1) * RESPONSE_BYTES.ordinary
     if (sockets === undefined || otherBytes < limitBytes * ORDINARY_FRACTION) return false
-    return cycleMs >= SLOW_REUSE_MS || !this.queue.isEmpty
+    return reuseIntervalMs >= SLOW_REUSE_MS || !this.queue.isEmpty
   }
 
   private countAsOrdinary(socket: Socket): void {
@@ -133,6 +126,11 @@ export class ResponseMemory {
     return this.memory.reservedBytes < this.memory.limitBytes * RESERVED_FRACTION
   }
 
+  private hasRoom(service: AwaitedService): boolean {
+    if (hasPriority(service)) return !this.memory.hasReached('reset')
+    return this.staysBelow(this.fitsReserve ? 'reset' : 'refuse')
+  }
+
   /** Whether the memory would stay below a mark if all awaited responses arrived now. */
   private staysBelow(mark: keyof typeof USAGE_MARKS): boolean {
     const { usage, limitBytes, reservedBytes } = this.memory
@@ -142,11 +140,11 @@ export class ResponseMemory {
   /** Runs on a timer, because only a new sample shows what the answered requests have taken. */
   private readonly serveQueue = (): void => {
     this.memory.expireSample()
-    this.queue.serve(({ awaitedCount }) =>
-      awaitedCount < PRIORITY_REQUESTS_MAX
-        ? !this.memory.hasReached('reset')
-        : this.staysBelow(this.fitsReserve ? 'reset' : 'refuse'),
-    )
+    this.queue.serve((service) => this.hasRoom(service))
     this.queueTimer = this.queue.isEmpty ? undefined : this.queueTimer?.refresh()
   }
+}
+
+function hasPriority({ awaitedCount }: AwaitedService): boolean {
+  return awaitedCount < PRIORITY_REQUESTS_MAX
 }
