@@ -71,6 +71,15 @@ describe('ResponseMemory', () => {
     expect(fill()).toHaveLength(4)
   })
 
+  test('many services together exceed the refuse mark by at most a sixteenth of the memory', () => {
+    const { fill } = createAgent({ canSetBuffers: false })
+    fill()
+    const releases = Array.from({ length: 100 }, () => fill()).flat()
+    expect(releases).toHaveLength(64)
+    releases[0]()
+    expect(fill()).toHaveLength(1)
+  })
+
   test('only the first sockets get ordinary buffers, until one of them closes', async () => {
     const { state, responses, sockets, fill } = createAgent({ canSetBuffers: true })
     for (const release of fill()) release()

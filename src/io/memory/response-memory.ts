@@ -19,6 +19,9 @@ const ORDINARY_FRACTION = 1 / 8
 /** This many requests to each service may pass the queue, so that long polls block no other. */
 const PRIORITY_REQUESTS_MAX = 4
 
+/** The requests that pass the queue may together reserve this much of a full memory. */
+const OVERCOMMIT_FRACTION = 1 / 16
+
 /** The bodies of waiting requests may fill this much memory, on top of the reservations. */
 const WAITING_BODIES_FRACTION = 1 / 8
 
@@ -40,6 +43,8 @@ export class ResponseMemory {
   private readonly queue = new RequestQueue()
   private queueTimer: NodeJS.Timeout | undefined
   private ordinarySocketCount = 0
+  /** The reservations that were made for priority requests, although they did not fit. */
+  private overcommittedBytes = 0
 
   constructor(memory: ProcessMemory) {
     this.memory = memory
@@ -71,11 +76,14 @@ export class ResponseMemory {
     const { ordinary, small, smallWithTls } = RESPONSE_BYTES
     const smallBytes = service.isTls ? smallWithTls : small
     const byteCount = hasSmallBuffer ? smallBytes : ordinary
+    const isOvercommitted = hasPriority(service) && !this.fitsReserve && !this.staysBelow('refuse')
     service.awaitedCount += 1
     this.memory.reservedBytes += byteCount
+    if (isOvercommitted) this.overcommittedBytes += byteCount
     return () => {
       service.awaitedCount -= 1
       this.memory.reservedBytes -= byteCount
+      if (isOvercommitted) this.overcommittedBytes -= byteCount
     }
   }
 
@@ -127,7 +135,8 @@ export class ResponseMemory {
   }
 
   private hasRoom(service: AwaitedService): boolean {
-    if (hasPriority(service)) return !this.memory.hasReached('reset')
+    const mayOvercommit = this.overcommittedBytes < this.memory.limitBytes * OVERCOMMIT_FRACTION
+    if (hasPriority(service) && mayOvercommit) return !this.memory.hasReached('reset')
     return this.staysBelow(this.fitsReserve ? 'reset' : 'refuse')
   }
 
