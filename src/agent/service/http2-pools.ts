@@ -19,7 +19,7 @@ import { getSender } from './request-sender.ts'
 
 export interface Http2PoolsOptions extends Omit<
   Http2PoolOptions,
-  'budget' | 'streamsMax' | 'requiresHttp1'
+  'budget' | 'memory' | 'streamsMax' | 'requiresHttp1'
 > {
   /** If set, requests that do not need HTTP/2 use HTTP/1.1 when the service supports it. */
   readonly offer?: Pick<Http1AlpnProbe, 'isHttp1Supported' | 'check'> | undefined
@@ -105,6 +105,7 @@ export class Http2Pools {
     const commonOptions = {
       ...options,
       budget: WINDOW_BUDGET,
+      memory: CLIENT_BUDGET.memory,
       onHttp1Socket: (socket: Socket) => {
         this.noHttp2ExpiresAtMs = performance.now() + HTTP1_FALLBACK_TTL_MS
         options.onHttp1Socket(socket)

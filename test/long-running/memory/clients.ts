@@ -33,8 +33,8 @@ function open(bed, index, { headers, ...options }) {
   }).on('error', () => {})
 }
 
-async function download(bed, index, path, method = 'GET') {
-  const [response] = await once(open(bed, index, { path, method }).end(), 'response')
+async function download(bed, index, options = {}) {
+  const [response] = await once(open(bed, index, { path: '/file', ...options }).end(), 'response')
   if (response.statusCode === 200) return bed.transfers.receive(response)
   return toOutcome(response.resume().statusCode)
 }
@@ -74,9 +74,11 @@ export async function isAnswered(bed, endpoint) {
 
 /** Each client resolves with its outcome, or rejects if its connection failed. */
 export const CLIENTS = {
-  download: async (bed, index) => download(bed, index, '/file'),
-  post: async (bed, index) => download(bed, index, '/file', 'POST'),
-  chunked: async (bed, index) => download(bed, index, '/chunked'),
+  download: async (bed, index) => download(bed, index),
+  post: async (bed, index) => download(bed, index, { method: 'POST' }),
+  postToHttp2: async (bed, index) =>
+    download(bed, index, { method: 'POST', headers: { 'x-piko-endpoint': 'h2c' } }),
+  chunked: async (bed, index) => download(bed, index, { path: '/chunked' }),
 
   async http2(bed, index) {
     const stream = openStream(bed, Math.floor(index / STREAMS_PER_SESSION.download))

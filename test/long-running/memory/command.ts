@@ -28,6 +28,7 @@ const SCENARIOS = {
   'reused-stalls': { client: 'reusedUpload', ...FAST_START, stalls: true },
   'long-polls': { client: 'download', ...LONG_POLLS },
   'post-long-polls': { client: 'post', ...LONG_POLLS },
+  'http2-long-polls': { client: 'postToHttp2', ...LONG_POLLS },
   'retried-uploads': {
     client: 'retriedUpload',
     count: 2_000,

@@ -19,14 +19,20 @@ test('an agent in a small container survives more responses than its uplink carr
   expect(result.outcomes.damaged ?? result.outcomes.hung).toBeUndefined()
 })
 
-test('an agent in a small container survives a service that answers many POSTs at once', async () => {
-  const load = { client: 'post', count: 1_000, rate: 500, byteCount: 1_000_000, holdMs: 2_000 }
-  const result = await runScenario([process.execPath, BUNDLE], {
-    ...load,
-    isHeld: true,
-    agentMib: 96,
-  })
-  expect(result.deadPrograms, `peaks in MiB: ${result.memory.join(', ')}`).toEqual([])
-  expect(result.recoveryMs).not.toBe(Infinity)
-  expect(result.outcomes.damaged ?? result.outcomes.hung).toBeUndefined()
-})
+test.each([
+  ['HTTP/1.1', 'post'],
+  ['HTTP/2', 'postToHttp2'],
+])(
+  'an agent in a small container survives an %s service that answers many POSTs at once',
+  async (_, client) => {
+    const load = { client, count: 1_000, rate: 500, byteCount: 1_000_000, holdMs: 2_000 }
+    const result = await runScenario([process.execPath, BUNDLE], {
+      ...load,
+      isHeld: true,
+      agentMib: 96,
+    })
+    expect(result.deadPrograms, `peaks in MiB: ${result.memory.join(', ')}`).toEqual([])
+    expect(result.recoveryMs).not.toBe(Infinity)
+    expect(result.outcomes.damaged ?? result.outcomes.hung).toBeUndefined()
+  },
+)

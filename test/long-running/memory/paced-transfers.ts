@@ -1,5 +1,6 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
+import { createServer as createHttp2Server } from 'node:http2'
 import { createServer as createTcpServer } from 'node:net'
 import { loadLibc } from '#io/memory/libc.ts'
 import { Ticker } from '../ticker.ts'
@@ -52,7 +53,8 @@ export class PacedTransfers {
   }
 
   sendFile(response) {
-    this.send(response.setHeader('Content-Length', this.byteCount))
+    response.setHeader('Content-Length', this.byteCount)
+    this.send(response)
   }
 
   /** Resolves with `intact`, `cancelled`, `refused` or `cut` for a visible abort, or `damaged`. */
@@ -86,16 +88,18 @@ export class PacedTransfers {
     })
   }
 
-  /** Starts the HTTP and TCP services behind the agent. */
+  /** Starts the HTTP/1.1, HTTP/2 and TCP services behind the agent. */
   async startServices() {
-    const http = createServer({ requestTimeout: 0 }, (request, response) => {
+    const onRequest = (request, response) => {
       if (request.url === '/') request.resume().on('end', () => response.end('ok'))
       else if (request.method === 'PUT')
         void this.receive(request, () => {}).then((outcome) => response.end(outcome))
       else if (request.url === '/chunked') this.send(response)
       else if (this.heldResponses !== undefined) this.heldResponses.push(response)
       else this.sendFile(response)
-    })
+    }
+    const http = createServer({ requestTimeout: 0 }, onRequest)
+    const http2 = createHttp2Server({ maxSessionMemory: 1_000 }, onRequest)
     // Piko does not parse WebSocket frames, so the pattern needs none.
     http.on('upgrade', ({ url }, socket) => {
       socket.write('HTTP/1.1 101 Switching\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n')
@@ -104,11 +108,11 @@ export class PacedTransfers {
       else this.send(socket)
     })
     const tcp = createTcpServer((socket) => this.send(socket.resume()))
-    for (const server of [http, tcp])
+    for (const server of [http, http2, tcp])
       await once(
         server.on('connection', boundPeerSocket).listen(0, '127.0.0.1', 8_192),
         'listening',
       )
-    return { http, tcp }
+    return { http, http2, tcp }
   }
 }

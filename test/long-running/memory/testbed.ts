@@ -44,16 +44,17 @@ export class Testbed {
   }
 
   async start({ client, hasRelay, hasSlowUplink, workers = 1, nodeMib = 512, agentMib = 256 }) {
-    const { http, tcp } = await this.transfers.startServices()
-    this.servers.push(http, tcp)
+    const { http, http2, tcp } = await this.transfers.startServices()
+    this.servers.push(http, http2, tcp)
     const node = await this.startNode('node', nodeMib, [`--workers=${workers}`])
     const joinFlag = `--cluster.join=127.0.0.1:${node['cluster.gossip']}`
     const entry = hasRelay ? await this.startNode('relay', nodeMib, [joinFlag]) : node
     this.proxyPort = entry.proxy
     this.upstreamPort = node.upstream
-    const listeners = Object.entries({ app: http, other: http, db: tcp }).map(([id, server]) => ({
+    const services = { app: http, other: http, h2c: http2, db: tcp }
+    const listeners = Object.entries(services).map(([id, server]) => ({
       endpoint_id: id,
-      addr: `127.0.0.1:${server.address().port}`,
+      addr: `${server === http2 ? 'h2c://' : ''}127.0.0.1:${server.address().port}`,
       protocol: server === tcp ? 'tcp' : 'http',
     }))
     const file = join(this.directory, 'agent.yaml')
@@ -100,7 +101,10 @@ export class Testbed {
   async stop() {
     for (const { child } of this.programs) child.kill('SIGKILL')
     for (const socket of this.sockets) socket.destroy()
-    for (const server of this.servers) server.close().closeAllConnections?.()
+    for (const server of this.servers) {
+      server.close()
+      server.closeAllConnections?.()
+    }
     for (const { group } of this.programs) await group.remove(this.ticker)
     this.ticker.stop()
     rmSync(this.directory, { recursive: true })

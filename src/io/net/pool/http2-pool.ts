@@ -2,6 +2,7 @@ import type { Socket } from 'node:net'
 import { connect as connectTls, TLSSocket } from 'node:tls'
 import type { ReceiveBudget } from '#std/receive-budget.ts'
 import type { HostPort } from '#std/host-port.ts'
+import type { ProcessMemory } from '../../memory/process-memory.ts'
 import { formatServiceHost } from '../http/head-rewrite.ts'
 import { BatchFlusher } from '../loop/batch-flusher.ts'
 import { DIAL_TIMED_OUT, DIAL_TIMEOUT_MS } from '../socket/dial-failure.ts'
@@ -33,6 +34,8 @@ export interface Http2PoolOptions {
    * pools.
    */
   readonly budget?: ReceiveBudget
+  /** If set, connections get bounded socket buffers, and read slowly while it is nearly full. */
+  readonly memory?: ProcessMemory
 }
 
 /** Called once, with an available connection, 'http/1.1' if the service chose that, or an error. */
@@ -200,6 +203,7 @@ export class Http2Pool {
   private open(socket: Socket): void {
     const { address, tls, headBytesMax, idleTimeoutMs, ageMaxMs } = this.options
     const ageMs = ageMaxMs * (1 - AGE_JITTER * Math.random())
+    this.options.memory?.sockets?.limitBoth(socket)
     const connection = new PooledHttp2Connection(socket, {
       scheme: tls === undefined ? 'http' : 'https',
       authority: formatServiceHost(address, tls !== undefined),
@@ -211,6 +215,7 @@ export class Http2Pool {
       isReplaceable: () => !this.limit.isFull,
       flusher: this.flusher,
       budget: this.options.budget,
+      memory: this.options.memory,
       onCapacityChange: () => this.serveWaiters(connection),
       onClosed: (error) => {
         this.connections.delete(connection)

@@ -34,14 +34,14 @@ export class Http2Socket implements Flushable {
   }
 
   /** Starts reading. `afterRead` is called once each read's events have been dispatched. */
-  start(protocol: Http2Protocol, afterRead?: () => void): void {
+  start(protocol: Http2Protocol, afterRead?: () => void, quota = new LoopQuota()): void {
     this.protocol = protocol
     const read = (bytes: Buffer): void => {
       protocol.receive(bytes, performance.now())
       afterRead?.()
     }
     this.socket
-      .on('data', readWithQuota(this.socket, new LoopQuota(), read))
+      .on('data', readWithQuota(this.socket, quota, read))
       .on('error', (error) => (this.error = error))
       .on('end', () => protocol.onTransportClosed())
       .on('close', () => protocol.onTransportClosed())

@@ -8,10 +8,12 @@ import { ErrorCode } from '#core/http2/frame/frame.ts'
 import type { RequestHead } from '#core/http2/message.ts'
 import type { Stream, StreamHandler } from '#core/http2/stream/stream.ts'
 import { assert } from '#std/assert.ts'
+import type { ProcessMemory } from '../../memory/process-memory.ts'
 import type { BatchFlusher } from '../loop/batch-flusher.ts'
 import { DIAL_TIMED_OUT } from '../socket/dial-failure.ts'
 import { Http2Error, requiresHttp1 } from './http2-error.ts'
 import { Http2Socket } from './http2-socket.ts'
+import { MemoryPacedQuota } from './memory-paced-quota.ts'
 
 const HEADERS_MAX = 2_000
 
@@ -54,6 +56,7 @@ export interface Http2ConnectionOptions {
   readonly isReplaceable: () => boolean
   readonly flusher: BatchFlusher
   readonly budget: ReceiveBudget | undefined
+  readonly memory: ProcessMemory | undefined
   /** Called when the service rejects a request with HTTP_1_1_REQUIRED. */
   readonly requiresHttp1: () => void
   /** Called when the connection may have gained capacity. */
@@ -103,7 +106,8 @@ export class PooledHttp2Connection implements ConnectionOwner {
       budget: options.budget,
     }
     this.connection = new ClientConnection(config, this, performance.now())
-    this.socket.start(this.connection, () => this.afterRead())
+    const quota = options.memory && new MemoryPacedQuota(options.memory)
+    this.socket.start(this.connection, () => this.afterRead(), quota)
     this.tickTimer = setInterval(() => this.tick(), TICK_MS).unref()
     this.settingsTimer = setTimeout(() => {
       this.hasTimedOut = true
