@@ -108,6 +108,25 @@ test('SocketPool: reuses the most recently used socket first', async () => {
   expect([first.isReused, first.receivedBytes]).toEqual([true, 0])
 })
 
+test('SocketPool: slow requests leave the ordinary buffers to quick ones', async () => {
+  const from = pool()
+  const [ordinary, small] = [await dialled(from), await dialled(from)]
+  small.link.hasSmallBuffer = true
+  const acquire = (size) => from.acquire(new Noting(), true, size)
+  from.release(ordinary)
+  from.release(small)
+  expect(acquire('ordinary')).toBe(ordinary)
+  from.release(ordinary)
+  expect(acquire('small')).toBe(small)
+  from.release(small)
+  expect(acquire('ordinary')).toBe(ordinary)
+  expect(acquire('ordinary')).toBe(small)
+  from.release(ordinary)
+  const dialling = acquire('small')
+  expect(dialling.isReused).toBe(false)
+  dialling.destroy()
+})
+
 test('PooledSocket: batches all writes of an event-loop iteration', async () => {
   const pooled = await dialled(pool())
   const socket = socketOf(pooled)

@@ -60,6 +60,9 @@ export interface SocketPoolOptions {
   readonly handshakes?: HandshakeQueue | undefined
 }
 
+/** The size of a socket's receive buffer. See ResponseMemory. */
+export type BufferSize = 'small' | 'ordinary'
+
 interface Dial {
   readonly dialer: ServiceDialer
   readonly options: SocketOptions
@@ -129,21 +132,19 @@ export class SocketPool {
   }
 
   /** Takes a socket that has been idle for less than `idleMaxMs`, if there is one. */
-  take(user: PooledSocketHandler, idleMaxMs: number): PooledSocket | undefined {
-    const idleCutoffMs = performance.now() - idleMaxMs
-    for (
-      let pooledSocket = this.idleSockets.pop();
-      pooledSocket !== undefined;
-      pooledSocket = this.idleSockets.pop()
-    ) {
+  take(user: PooledSocketHandler, idleMaxMs: number, size?: BufferSize): PooledSocket | undefined {
+    const { idleSockets } = this
+    const nowMs = performance.now()
+    for (let index = idleSockets.length - 1; index >= 0; index--) {
+      const pooledSocket = idleSockets[index] as PooledSocket
+      if (nowMs - pooledSocket.idleSinceMs > idleMaxMs) return undefined
+      if (size === (pooledSocket.link.hasSmallBuffer ? 'ordinary' : 'small')) continue
+      // Unlike `splice`, this allocates nothing.
+      idleSockets.copyWithin(index, index + 1).pop()
       if (!pooledSocket.isUsable) continue
-      if (pooledSocket.retireAtMs <= performance.now()) {
+      if (pooledSocket.retireAtMs <= nowMs) {
         pooledSocket.destroy()
         continue
-      }
-      if (pooledSocket.idleSinceMs < idleCutoffMs) {
-        this.idleSockets.push(pooledSocket)
-        return undefined
       }
       pooledSocket.user = user
       pooledSocket.receivedBytes = 0
@@ -178,9 +179,10 @@ export class SocketPool {
 
   /**
    * Returns an idle socket or dials a new one. A request that is not safe to retry gets a new
-   * socket if the service might close the idle one before the request arrives.
+   * socket if the service might close the idle one before the request arrives. A request that
+   * prefers an ordinary buffer takes a small one if no other is idle, but not the reverse.
    */
-  acquire(user: PooledSocketHandler, isReplayable: boolean): PooledSocket {
+  acquire(user: PooledSocketHandler, isReplayable: boolean, size?: BufferSize): PooledSocket {
     const { reuse } = this.options
     if (reuse === 'none' || (reuse === 'idempotent' && !isReplayable)) return this.dial(user)
     // A client that already has dials queued gets no idle socket. Otherwise its burst would take
@@ -188,7 +190,9 @@ export class SocketPool {
     const hasQueuedDials =
       this.waitingSockets.size > 0 && this.waitingSockets.peek(user.client ?? '') !== undefined
     const mustWait = hasQueuedDials || this.limit.hasWaiters
-    const pooledSocket = mustWait ? undefined : this.take(user, this.getIdleMaxMs(isReplayable))
+    const idleMaxMs = this.getIdleMaxMs(isReplayable)
+    let pooledSocket = mustWait ? undefined : this.take(user, idleMaxMs, size)
+    if (!mustWait && size === 'ordinary') pooledSocket ??= this.take(user, idleMaxMs)
     if (pooledSocket === undefined) return this.dial(user, isReplayable ? 'any' : 'checked')
     if (!isReplayable) this.checkAliveBeforeWrite(pooledSocket)
     return pooledSocket
