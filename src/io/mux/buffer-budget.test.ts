@@ -89,9 +89,9 @@ test('BufferBudget: under pressure, a burst is admitted only as far as its first
     Array.from({ length: 20 }).filter(() => budget.admitTransfer('', 100)).length
   expect(countAdmitted()).toBe(20)
   keep('', 'a', 300)
-  expect(countAdmitted()).toBe(5)
+  expect(countAdmitted()).toBe(7)
   vi.advanceTimersByTime(5_000)
-  expect(countAdmitted()).toBe(5)
+  expect(countAdmitted()).toBe(7)
 })
 
 test('BufferBudget: stalled streams do not keep new transfers out forever', async () => {

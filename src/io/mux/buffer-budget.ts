@@ -36,6 +36,9 @@ export function isSmallBody(byteCount = Infinity): boolean {
 /** Roughly how long a new transfer takes to fill its first window. */
 const FIRST_WINDOW_MS = 500
 
+/** Full first windows are a burst's worst case, so they only have to stay short of the resets. */
+const BURST_FRACTION = 15 / 16
+
 /** While transfers are refused, a stream that has not moved for this long gives up its buffer. */
 export const STALLED_MS = 120_000
 
@@ -255,8 +258,10 @@ export class BufferBudget implements ReceiveBudget, BufferHolderSet {
     const nowMs = performance.now()
     const expectedBytes =
       this.expected.byteCount * Math.exp((this.expected.atMs - nowMs) / FIRST_WINDOW_MS)
-    const neededBytes = usage * this.bytesMax + expectedBytes
-    if (neededBytes > Math.min(this.hardBytesMax * MARKS.refuse, this.availableBytes)) return false
+    const usedBytes = usage * this.bytesMax
+    const burstBytesMax = Math.min(this.hardBytesMax * BURST_FRACTION, this.availableBytes)
+    if (usedBytes > this.hardBytesMax * MARKS.refuse) return false
+    if (usedBytes + expectedBytes > burstBytesMax) return false
     this.expected = {
       byteCount: expectedBytes + Math.min(byteCount, INITIAL_WINDOW_BYTES),
       atMs: nowMs,
